@@ -65,8 +65,8 @@ const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 const DECIMAL_INTEGER_BYTES_MAX = 17;
 
 /**
- * Returns the result, or a generator for a long command. No other command or query may run until
- * that generator finishes.
+ * Applies a command, and returns its result, or a generator for a long command. No other command or
+ * query may run until that generator finishes.
  */
 export function applyKeyValueCommand(
   data: KeyValueData,

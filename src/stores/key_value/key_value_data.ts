@@ -29,21 +29,25 @@ export function invalidResult(message: string): KvInvalid {
   return { type: "invalid", message };
 }
 
+/** Returns the reason why a key is invalid, or null. */
 export function keyFault(key: Uint8Array): string | null {
   if (key.length >= 1 && key.length <= KEY_BYTES_MAX) return null;
   return `The key has ${key.length} bytes: want 1 to ${KEY_BYTES_MAX}`;
 }
 
+/** Returns the reason why a prefix is invalid, or null. */
 export function prefixFault(prefix: Uint8Array): string | null {
   if (prefix.length <= KEY_BYTES_MAX) return null;
   return `The prefix has ${prefix.length} bytes: want at most ${KEY_BYTES_MAX}`;
 }
 
+/** Returns the reason why a value is invalid, or null. */
 export function valueFault(value: Uint8Array): string | null {
   if (value.length <= VALUE_BYTES_MAX) return null;
   return `The value has ${value.length} bytes: want at most ${VALUE_BYTES_MAX}`;
 }
 
+/** Returns the reason why a TTL is invalid, or null. */
 export function ttlFault(ttlMs: number): string | null {
   if (ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return null;
   return `The time to live is ${ttlMs} ms: want 1 to ${TTL_MS_MAX}`;
@@ -63,7 +67,9 @@ export function lifetimeRefusal(
   return leases.get(leaseId) === undefined ? { type: "leaseNotFound", revision, leaseId } : null;
 }
 
-/** Returns null if the key should never expire. */
+/**
+ * Returns the record that ties a key to its lease or deadline, or null if the key never expires.
+ */
 export function lifetimeAttachment(
   leases: KeyValueLeases,
   key: Uint8Array,

@@ -46,7 +46,10 @@ export function digestOfCommand(command: KvCommand, kind: DigestKind): number {
   return toDigest(fields.hash);
 }
 
-/** `hash` is `hashValueTail` of the key table's hash of a plain put, whose value must not be empty. */
+/**
+ * Returns the quick digest of a plain put. `hash` is `hashValueTail` of the key table's hash of a
+ * plain put, whose value must not be empty.
+ */
 export function quickDigestOfPut(hash: number): number {
   // The kinds must differ, or the legacy digest of another command could equal the quick one.
   return toDigest(finishHash(hash));

@@ -43,7 +43,7 @@ export const HISTORY_FORMAT: SnapshotFormat = { name: "key history", kind: 4, ve
 const PUT = 0;
 const PUT_AFTER_EXPIRY = 3;
 
-/** Equal histories give identical bytes. */
+/** Yields the snapshot frames of the store's history. Equal histories give identical bytes. */
 export function* encodeHistory(
   view: HistoryView,
   memory?: SnapshotFrameMemory,

@@ -86,7 +86,10 @@ const KEYS_PER_BATCH = 256;
 /** Ids are padded to the hexadecimal length of 2^53 − 1, so that they sort numerically. */
 const ID_DIGITS = 14;
 
-/** Register the result with {@linkcode KeyValueLeases.replaceAttachment}. */
+/**
+ * Creates the record that ties a key to a lease or a deadline. Register the result with
+ * {@linkcode KeyValueLeases.replaceAttachment}.
+ */
 export function createAttachment(
   key: string,
   until: { readonly leaseId: Index } | { readonly deadlineMs: LogTimeMs },

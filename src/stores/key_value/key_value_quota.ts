@@ -44,6 +44,7 @@ export interface QuotaState {
   readonly fullness: Fullness;
 }
 
+/** Returns the size of the store for its quota, with a fixed overhead for each key and expiry. */
 export function storeBytes({ table, leases }: KeyValueData): number {
   return table.contentBytes + KEY_BYTES * table.count +
     EXPIRY_BYTES * (leases.count + leases.attachmentCount);

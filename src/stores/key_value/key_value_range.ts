@@ -38,6 +38,7 @@ export function revisionRefusal(
 /** The overhead per entry in a response. */
 const ENTRY_BYTES = 64;
 
+/** Returns the number of bytes that an entry counts for in a response. */
 export function responseBytes(
   { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
 ): number {
@@ -52,8 +53,8 @@ interface RangeLimits {
 }
 
 /**
- * The caller must check that the revision is readable. The returned entries are only valid until
- * the table changes.
+ * Finds the entries of a range, filtered, sorted and limited as it requests. The caller must check
+ * that the revision is readable. The returned entries are only valid until the table changes.
  */
 export function* queryRange(
   table: KeyValueTable,
@@ -110,7 +111,7 @@ export function* queryRange(
   };
 }
 
-/** Does not copy the key or value. */
+/** Converts a stored entry to its form in a result, without copying the key or value. */
 export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
   const { key, revision, createRevision, version, leaseId } = entry;
   return { key, value, revision, createRevision, version, leaseId };

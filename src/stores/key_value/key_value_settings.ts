@@ -77,6 +77,7 @@ export class KeyValueSettings {
   }
 }
 
+/** Returns an error message if the access rules exceed their limits, or else null. */
 export function accessFault(rules: readonly KvAccessRule[]): string | null {
   if (rules.length > ACCESS_RULES_MAX) {
     return `There are ${rules.length} access rules: expected at most ${ACCESS_RULES_MAX}`;
@@ -112,7 +113,8 @@ export function encodeSettings(
 }
 
 /**
- * Passes the etcd ids to `leases`, which must already be restored.
+ * Reads the store's settings from a snapshot. Passes the etcd ids to `leases`, which must already
+ * be restored.
  *
  * @throws {BadDataError} If the next frames do not contain valid settings.
  */

@@ -59,7 +59,7 @@ interface KeyValueStoreView {
   readonly revision: Index;
 }
 
-/** Equal stores give identical bytes. */
+/** Yields the snapshot frames of the store's keys and leases. Equal stores give identical bytes. */
 export function* encodeKeyValueStore(
   view: KeyValueStoreView,
   memory?: SnapshotFrameMemory,
@@ -239,7 +239,11 @@ export class KeyValueRecords {
   }
 }
 
-/** @throws {BadDataError} If the chunks are not exactly one snapshot of a key-value store. */
+/**
+ * Builds the state of a store from its snapshot.
+ *
+ * @throws {BadDataError} If the chunks are not exactly one snapshot of a key-value store.
+ */
 export async function restoreKeyValueStore(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<KeyValueState> {

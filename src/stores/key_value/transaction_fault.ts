@@ -14,6 +14,7 @@ import { fromByteString, toByteString } from "../../core/state_machine/byte_stri
 import { isOneKey } from "../../client/key_value/key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
 
+/** Returns the reason why a transaction is invalid, or null. */
 export function transactionFault(transaction: KvTransaction): string | null {
   const count = countComparesAndSteps(transaction);
   if (count > TRANSACTION_PARTS_MAX) {
@@ -78,6 +79,7 @@ function stepFault(step: Exclude<KvOperation, KvTransaction>): string | null {
   return keyFault(key) ?? valueFault(value) ?? lifetimeFault;
 }
 
+/** Returns the reason why a key or a range of keys is invalid, or null. */
 export function keysFault(keys: KvKeys): string | null {
   return isOneKey(keys) ? keyFault(keys.key) : prefixFault(keys.key) ?? prefixFault(keys.end);
 }

@@ -38,7 +38,10 @@ export type LoggedStamp = readonly [
 const START = "{ \t\r";
 const [BRACE, LINE_FEED] = [0x7b, 0x0a];
 
-/** `request` must be valid, and `json` must be JSON without a line break. */
+/**
+ * Inserts an annotation with the value `json` at the start of a request. `request` must be valid,
+ * and `json` must be JSON without a line break.
+ */
 export function annotate(request: string, name: string, json: string): string {
   const at = request.indexOf("{");
   const annotation = `${START}${JSON.stringify(name)}:\t${json},\n`;

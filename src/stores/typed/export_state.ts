@@ -24,7 +24,10 @@ const BRACKETS = {
   set: ['{"$set":[', "]}"],
 } as const;
 
-/** `source` must be at the state machine's own bytes. Returns null for another state machine. */
+/**
+ * Reads the state of a typed state machine from a snapshot. `source` must be at the state machine's
+ * own bytes. Returns null for another state machine.
+ */
 export async function readTypedState(source: ByteSource): Promise<Container | null> {
   const head = new TextDecoder().decode(await source.peek(STREAM_START.length));
   if (head !== STREAM_START && !head.startsWith(DOCUMENT_START)) return null;

@@ -51,6 +51,7 @@ function fillWithSeededBytes<Target extends ArrayBufferView>(target: Target): Ta
 }
 
 /**
+ * Overwrites the large buffers that a handler filled with seeded bytes, using real random bytes.
  * Call this after a handler. A library such as nanoid keeps unused random bytes for later calls.
  * Code outside the handler would otherwise receive the same bytes on every node.
  */
@@ -187,6 +188,7 @@ export const CONTEXT_PROTOTYPE: HandlerContext = contextPrototype({
     fillWithSeededBytes(target) ?? crypto.getRandomValues(target as never),
 });
 
+/** Throws the error that timers, effects, the clock and randomness need data format 10. */
 export function refuseUnstamped(): never {
   const message = "Cannot use timers, effects, or the context's clock and randomness before the " +
     "cluster has data format 10: upgrade every node, and let no node hold the format";

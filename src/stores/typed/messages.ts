@@ -144,7 +144,10 @@ export function encodeInvalid(problem: string): Uint8Array {
   return toJsonBytes({ invalid: problem });
 }
 
-/** Returns null for a result, and for another machine's response, such as `{"error":false}`. */
+/**
+ * Returns the kind of failure that a response reports. Returns null for a result, and for another
+ * machine's response, such as `{"error":false}`.
+ */
 export function failureKindOf(bytes: Uint8Array): "error" | "invalid" | null {
   const json = fromJsonBytes(bytes);
   if (kindOf(json) !== "object" || Object.keys(json as object).length !== 1) return null;
@@ -156,6 +159,8 @@ export function failureKindOf(bytes: Uint8Array): "error" | "invalid" | null {
 }
 
 /**
+ * Returns the result in a response, or throws its error.
+ *
  * @throws {HandlerError} If the handler threw an error.
  * @throws {InvalidRequestError} If the query was invalid.
  */

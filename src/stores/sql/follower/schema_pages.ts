@@ -49,12 +49,15 @@ const CACHED_TABLE = /^tablesqlite_stat1|_config['"]\(k PRIMARY KEY, v\)/;
 
 const decoder = new TextDecoder();
 
-/** Leaves out the counters and sizes, which ordinary writes change. */
+/** Returns the bytes of page 1 without the counters and sizes, which ordinary writes change. */
 export function schemaPartOf(firstPage: Uint8Array): Uint8Array {
   return joinBytes(SCHEMA_RANGES.map(([start, end]) => firstPage.subarray(start, end)));
 }
 
-/** The result includes page 1. `read` must return zeros for a page after the end of the file. */
+/**
+ * Returns the numbers of the pages whose content a connection caches, such as the schema. The
+ * result includes page 1. `read` must return zeros for a page after the end of the file.
+ */
 export function findSchemaPages(read: (number: number) => Uint8Array): Set<number> {
   const usableBytes = usableBytesOf(read(1));
   // A loop over a set also visits the elements that it adds, and each of them only once.

@@ -37,11 +37,13 @@ function stateOf(call: PipelineCall): string {
   return call.stream?.worker?.tasks[0]?.job?.call === call ? "running" : call.state;
 }
 
+/** Returns how long the oldest waiting call has waited, in milliseconds, or 0 if none waits. */
 export function longestWaitOf(calls: Work["calls"], { clock }: LeaderHost): number {
   const oldest = calls.toArray().find((call) => stateOf(call).startsWith("waiting"));
   return oldest ? clock.nowMs() - oldest.arrivedMs : 0;
 }
 
+/** Returns a status note if a SQL request has waited too long. `ms` is its wait so far. */
 export function waitingNotes(ms: number, limits: SqlLimits, isMigrating: boolean = false): Note[] {
   if (ms < Math.min(LONG_WAIT_MS, limits.statementTimeoutMs)) return [];
   const waited = `a SQL request has waited ${formatDuration(ms)}`;
@@ -50,7 +52,10 @@ export function waitingNotes(ms: number, limits: SqlLimits, isMigrating: boolean
     : [{ code: "sql_waiting", message: `${waited} for the write lock or a reader` }];
 }
 
-/** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
+/**
+ * Lists the current SQL calls and idle transactions. The holder of the write lock is first, then
+ * the oldest. A call has the id of its transaction.
+ */
 export function list({ host, calls, scheduler }: Work): Listing {
   // A stream already counts as the holder while its request waits behind a running write.
   const running = scheduler?.lock.worker?.tasks[0];
@@ -72,7 +77,10 @@ export function list({ host, calls, scheduler }: Work): Listing {
   return { items: all.slice(0, LISTED_MAX), total: all.length };
 }
 
-/** A killed call ends like one whose caller has gone. Resolves with false if it may still commit. */
+/**
+ * Ends the call or transaction with this id. A killed call ends like one whose caller has gone.
+ * Resolves with false if it may still commit.
+ */
 export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boolean> {
   const ended = requestEnded();
   const matches = (origin: Origin | null): boolean => origin?.id.toString(16) === id;
@@ -101,7 +109,10 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
   });
 }
 
-/** A client such as `@libsql/client` sends only an id when its transaction repeats a statement. */
+/**
+ * Remembers the SQL texts that a client stores in its stream, so that they can be shown later. A
+ * client such as `@libsql/client` sends only an id when its transaction repeats a statement.
+ */
 export function rememberStoredSql({ stream, pipeline }: PipelineCall): void {
   if (!stream?.secret) return;
   pipeline.storedTexts?.forEach((sql, id) => {
@@ -149,7 +160,10 @@ export class OutcomeLog {
   }
 }
 
-/** The journal must not record these events, because every client can read it. */
+/**
+ * Logs a slow statement, or one that exceeded `timeout`, without its literals. The journal must not
+ * record these events, because every client can read it.
+ */
 export function logStatement(host: LeaderHost, origin: Origin, timeout?: string): void {
   const message = timeout ? `SQL timed out with ${timeout}` : "A SQL request was slow";
   host.warn(message, timeout ? "sql_timeout" : "sql_slow", {

@@ -23,10 +23,12 @@ export interface PageCounts {
   readonly after: number;
 }
 
+/** Returns the advised maximum size of a database on a disk of this size, in bytes. */
 export function advisedSizeOf(diskBytes: number): number {
   return withoutReserve(diskBytes) / ADVISED_DISK_PER_DATABASE;
 }
 
+/** Returns the size of the largest database that fits on a disk of this size, in bytes. */
 export function capacityOf(diskBytes: number): number {
   const bytes = (diskBytes - RESERVE_BYTES) / DATABASE_COPIES;
   return Math.floor(Math.max(bytes, advisedSizeOf(diskBytes)));

@@ -28,7 +28,10 @@ const SCANNED_LENGTH_MAX = 256 * 1024;
 const ORDINARY_START = /^(?:select|insert|update|delete) /i;
 const MIGRATION_WORD = /\b(?:create|alter|drop|vacuum|reindex|analyze|pragma|rebuild|optimize)\b/i;
 
-/** Call it when a request arrives. It sets the stream's migration for that request. */
+/**
+ * Sets the stream's migration, which has higher limits, if the request belongs to one. Call it when
+ * a request arrives.
+ */
 export function updateMigration(call: PipelineCall, stream: Stream, parts: ServiceParts): void {
   const statements = statementsOf(call, stream);
   let isMigration = stream.migration !== null;
@@ -58,7 +61,9 @@ export function updateMigration(call: PipelineCall, stream: Stream, parts: Servi
   }
 }
 
-/** Call it after a request has run. */
+/**
+ * Clears the stream's migration unless its transaction continues. Call it after a request has run.
+ */
 export function endMigrationIfDone(stream: Stream, hasCommitted: boolean): void {
   const continues = stream.migration?.continues;
   const isSameTransaction = continues === "yes" ||

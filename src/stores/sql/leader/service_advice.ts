@@ -125,7 +125,10 @@ export function changeExceedsDisks(changePages: number, counts: PageCounts): Sql
   return exceedsDisks(`The change needs ${describeDisk(changePages, counts)}`, counts);
 }
 
-/** The migration is stopped early, so the figure assumes that it writes each used page once. */
+/**
+ * Returns the failure for a migration that has run out of disk space. The migration is stopped
+ * early, so the figure assumes that it writes each used page once.
+ */
 export function migrationExceedsDisks(usedPages: number, counts: PageCounts): SqlFailure {
   const disk = describeDisk(usedPages, counts);
   return exceedsDisks(
@@ -141,7 +144,10 @@ function exceedsDisks(cause: string, { before, after }: PageCounts): SqlFailure 
   return { code: "SQLITE_FULL", message: `${cause}. ${ROLLED_BACK} Enlarge the disks. ${advice}` };
 }
 
-/** The import is stopped at its limit, so the figure assumes that every page differs. */
+/**
+ * Returns the failure for an import that does not fit on the disks. The import is stopped at its
+ * limit, so the figure assumes that every page differs.
+ */
 export function importExceedsDisks(counts: PageCounts): SqlFailure {
   return {
     code: "SQLITE_FULL",

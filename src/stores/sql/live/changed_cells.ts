@@ -60,12 +60,18 @@ interface Cell {
   readonly recordEnd: number;
 }
 
-/** The interior pages of a table have no records. Page 1 starts with the file's header. */
+/**
+ * True if a B-tree page is of a type that holds records. The interior pages of a table have no
+ * records. Page 1 starts with the file's header.
+ */
 export function hasRecords(page: Uint8Array): boolean {
   return page[0] === TABLE_LEAF || page[0] === INDEX_LEAF || page[0] === INDEX_INTERIOR;
 }
 
-/** Yields after each page and each cell, so that the caller can spread the work. */
+/**
+ * Yields the keys of the cells that differ between the old and new pages. It yields after each page
+ * and each cell, so that the caller can spread the work.
+ */
 export function* changedKeys(
   pages: readonly PageVersions[],
   readPage: ReadPage,

@@ -48,6 +48,7 @@ interface LaneOptions {
   readonly rest: () => Delay;
 }
 
+/** Returns the delay after work that took `durationMs`: a multiple of it, within the limits. */
 export function delayAfter(durationMs: number, { factor, minMs, maxMs }: Delay): number {
   return Math.max(minMs, Math.min(Math.ceil(factor * durationMs), maxMs));
 }

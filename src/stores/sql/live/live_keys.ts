@@ -25,8 +25,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Ignores case, for columns with `COLLATE NOCASE`. It also ignores zero bytes, so that ASCII text
- * has the same key in a UTF-16 database.
+ * Hashes a value to a key of a live query. It ignores case, for columns with `COLLATE NOCASE`. It
+ * also ignores zero bytes, so that ASCII text has the same key in a UTF-16 database.
  */
 export function keyOfBytes(bytes: Uint8Array): number {
   let hash = FNV_START;
@@ -37,18 +37,25 @@ export function keyOfBytes(bytes: Uint8Array): number {
   return hash >>> 2;
 }
 
+/** Like `keyOfBytes`, for the UTF-8 bytes of a text. */
 export function keyOfText(text: string): number {
   return keyOfBytes(encoder.encode(text));
 }
 
-/** Returns the keys that need no trace. The statement must have had a result, so it is valid. */
+/**
+ * Returns the keys of a statement's arguments and compared literals, which need no trace. The
+ * statement must have had a result, so it is valid.
+ */
 export function statedKeys(statementJson: string): number[] {
   const { sql, args, named_args: namedArgs } = JSON.parse(statementJson);
   const namedValues = (namedArgs ?? []).map(({ value }: { value: Value }) => value);
   return keysOf([...args ?? [], ...namedValues, ...comparedLiterals(sql)]);
 }
 
-/** `trace` is the result of a trace (trace_query.ts), in the form of `readLiveReply`. */
+/**
+ * Returns the keys of a live query, from its statement and its trace. `trace` is the result of a
+ * trace (trace_query.ts), in the form of `readLiveReply`.
+ */
 export function tracedKeys(statementJson: string, trace: Uint8Array): number[] {
   const { rows } = JSON.parse(decoder.decode(trace)).result;
   const keys = new Set([...statedKeys(statementJson), ...keysOf(rows.flat())]);

@@ -105,7 +105,10 @@ export function encodeLiveCall(statementJson: string): Uint8Array {
   return encodeStaleCall(encoder.encode(pipeline), ANY_AGE);
 }
 
-/** A temporary failure becomes an `OverloadedError`, after which the caller retries the query. */
+/**
+ * Converts the reply of one run to the subscribers' message, or to an error. A temporary failure
+ * becomes an `OverloadedError`, after which the caller retries the query.
+ */
 export function readLiveReply(reply: Uint8Array): Uint8Array | RaftError {
   if (isSameBytes(reply.subarray(0, REPLY_START.length), REPLY_START)) {
     return joinBytes([OPENING_BRACE, reply.subarray(REPLY_START.length, -REPLY_END.length)]);
@@ -118,7 +121,10 @@ export function readLiveReply(reply: Uint8Array): Uint8Array | RaftError {
   return new InvalidRequestError(message);
 }
 
-/** `result` comes from `readLiveReply`, whose error messages start with the failure's code. */
+/**
+ * True if the query failed because SQLite ran out of memory. `result` comes from `readLiveReply`,
+ * whose error messages start with the failure's code.
+ */
 export function isOutOfMemory(result: Uint8Array | RaftError): boolean {
   return result instanceof InvalidRequestError && result.message.startsWith("SQLITE_NOMEM:");
 }

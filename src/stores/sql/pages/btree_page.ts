@@ -20,12 +20,15 @@ export const PAGE_NUMBER_BYTES = 4;
 export const NO_PAGE = 0;
 const RESERVED_BYTES_AT = 20;
 
-/** A database can reserve bytes at the end of every page. */
+/** Returns the page size without the bytes that the database reserves at the end of every page. */
 export function usableBytesOf(firstPage: Uint8Array): number {
   return PAGE_BYTES - firstPage[RESERVED_BYTES_AT]!;
 }
 
-/** A malformed page can claim any count. Each cell needs a two-byte offset, which gives a limit. */
+/**
+ * Returns the number of cells in a B-tree page. A malformed page can claim any count. Each cell
+ * needs a two-byte offset, which gives a limit.
+ */
 export function readCellCount(page: Uint8Array, headerAt: number): number {
   return Math.min(new Cursor(page, headerAt + CELL_COUNT_AT).integer(2), PAGE_BYTES / 2);
 }

@@ -28,6 +28,7 @@ export function emptyDatabase(): Uint8Array {
   return page;
 }
 
+/** True if the page starts with the header of a SQLite database. */
 export function isFirstPage(page: Uint8Array): boolean {
   return isSameBytes(page.subarray(0, START.length), START);
 }

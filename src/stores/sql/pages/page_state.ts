@@ -77,7 +77,10 @@ export function decodeHeader(bytes: Uint8Array): { header: StateHeader; stagedCo
   return { header, stagedCount: getUint32(bytes, 28) };
 }
 
-/** The state must be a copy, and all its pages must have a slot in the journal. */
+/**
+ * Encodes the page state and `mark` as a checksummed record. The state must be a copy, and all its
+ * pages must have a slot in the journal.
+ */
 export function encodeRecord(state: PageState, mark: Uint8Array): Uint8Array {
   const { checksums, dirtyPages, stagedPages } = state;
   let at = STATE_HEADER_BYTES + 4 + checksums.byteLength;

@@ -70,7 +70,10 @@ const SESSION =
  */
 const NEWER_FIELDS = /^,query_only=(\d),query_only=(\d{1,9}),query_only=0(?=,|$)/;
 
-/** Several ids share a bit, so the guard can only err towards rejecting statements. */
+/**
+ * Returns the bit that represents the id of a stored SQL text in a mask. Several ids share a bit,
+ * so the guard can only err towards rejecting statements.
+ */
 export function storedSqlBit(id: number): number {
   return 1 << Math.abs(id % 29);
 }
@@ -79,11 +82,16 @@ export function secretOf({ id }: Baton): string {
   return id.split(".", 1)[0]!;
 }
 
+/** True if the stream has a transaction or other state that only one leader holds. */
 export function isBound({ isInTransaction, session }: Baton): boolean {
   return isInTransaction || session.hasLocalState;
 }
 
-/** @param session A result of `encodeSession`. */
+/**
+ * Returns the text of a baton, the token with which a client continues its stream.
+ *
+ * @param session A result of `encodeSession`.
+ */
 export function encodeBaton(id: string, session: string, isInTransaction: boolean): string {
   return `${id}.${session}${isInTransaction ? IN_TRANSACTION : ""}`;
 }

@@ -14,7 +14,10 @@ const ROW_START = '{"type":"row","row":';
 /** JSON text can express infinity and negative zero, but `JSON.stringify` loses them. */
 const MARKED_NUMBER = /\{"\\u0000":"(-?1e999|-0\.0)"\}/g;
 
-/** Returns null unless the body is a JSON object. The leader validates the batch. */
+/**
+ * Converts a cursor request to a pipeline with one batch. Returns null unless the body is a JSON
+ * object. The leader validates the batch.
+ */
 export function cursorToPipeline(body: Uint8Array): Uint8Array | null {
   if (isTooComplex(body)) return null;
   try {

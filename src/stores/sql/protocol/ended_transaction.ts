@@ -12,6 +12,9 @@ export const ENDED_PHRASE = "The leader ended the transaction";
 /** Nodes and drivers put the code before the message, and Knex puts the statement before that. */
 const ENDED_MESSAGE = new RegExp(`(?:^|STREAM_EXPIRED: )${ENDED_PHRASE}`);
 
+/**
+ * True if the error reports a transaction that the leader has ended as idle, too long or killed.
+ */
 export function isEndedOnPurpose(code: string, message: string): boolean {
   return code === "STREAM_EXPIRED" && ENDED_MESSAGE.test(message);
 }

@@ -53,7 +53,10 @@ const ROLLBACK_DESCRIPTION = { params: [], cols: [], "is_explain": false, "is_re
 
 const encoder = new TextEncoder();
 
-/** Returns null if the request is not a pipeline, or both opens and closes its stream. */
+/**
+ * Converts the failure of a whole request to a response that keeps the client's stream usable.
+ * Returns null if the request is not a pipeline, or both opens and closes its stream.
+ */
 export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Array | null {
   const pipeline = parsePipeline(call);
   if (pipeline === null || pipeline.requests.length > RESULTS_MAX) return null;
@@ -146,8 +149,8 @@ export function continuesLostTransaction(call: Uint8Array, { session }: Baton): 
 }
 
 /**
- * A leader of release 0.4 rejects every unbound baton. Returns the same request for a new stream,
- * or null if the client could notice the difference.
+ * Returns the same request for a new stream if its baton was rejected, or null if the client could
+ * notice the difference. A leader of release 0.4 rejects every unbound baton.
  */
 export function withoutBaton(call: Uint8Array, failure: SqlFailure): Uint8Array | null {
   const pipeline = rejectsBaton(failure) ? readPipeline(call) : null;

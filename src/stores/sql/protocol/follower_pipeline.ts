@@ -21,8 +21,9 @@ const READ_BYTES_MAX = 256 * 1024;
 const TRANSACTION_ENDS = ["commit", "rollback"];
 
 /**
- * Returns null if the request belongs on the leader. `isStale` marks a request that accepts
- * outdated data. A write in such a request fails on every node, so it is no reason to forward.
+ * Parses a request that a follower can run. Returns null if the request belongs on the leader.
+ * `isStale` marks a request that accepts outdated data. A write in such a request fails on every
+ * node, so it is no reason to forward.
  */
 export function parseFollowerRead(
   call: Uint8Array,

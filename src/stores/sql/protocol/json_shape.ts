@@ -14,6 +14,7 @@ const UNCHECKED_BYTES_MAX = 4_096;
 const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] =
   new TextEncoder().encode('"\\,[]{}');
 
+/** True if the JSON is nested too deeply or has too many items. It does not parse the JSON. */
 export function isTooComplex(json: Uint8Array): boolean {
   if (json.length <= UNCHECKED_BYTES_MAX) return false;
   let [depth, items] = [0, 0];

@@ -20,7 +20,7 @@ export function isLeaseCall(call: Uint8Array): boolean {
   return call[0] === MARKER;
 }
 
-/** Returns any other call unchanged. */
+/** Removes the marker of a lease read. Returns any other call unchanged. */
 export function withoutLeaseMarker(call: Uint8Array): Uint8Array {
   return isLeaseCall(call) ? call.subarray(1) : call;
 }

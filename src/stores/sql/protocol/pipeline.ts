@@ -48,7 +48,10 @@ export function parsePipeline(call: Uint8Array): { baton: string | null; request
   }
 }
 
-/** `sql` is empty if the text is unknown. `step` is null for a script of several statements. */
+/**
+ * Calls `visit` for each statement of the requests, and returns the SQL texts that they store.
+ * `sql` is empty if the text is unknown. `step` is null for a script of several statements.
+ */
 export function forEachStatement(
   requests: readonly Json[],
   visit: (sql: string, step: NonNullable<Json> | null, source: Json) => void,
@@ -73,7 +76,10 @@ export function forEachStatement(
   return stored;
 }
 
-/** Returns null if the call is not a JSON object with a list of requests. */
+/**
+ * Parses a call, and collects the SQL texts of its statements. Returns null if the call is not a
+ * JSON object with a list of requests.
+ */
 export function readPipeline(call: Uint8Array): Pipeline | null {
   const parsed = parsePipeline(call);
   if (parsed === null) return null;
@@ -110,6 +116,7 @@ function stepMightNotRun(step: Json): boolean {
   return Boolean(step?.condition || !sql || args?.length || namedArgs?.length);
 }
 
+/** Classifies the start of the pipeline's first statement. */
 export function firstHead({ statements: [first = ""] }: Pipeline): StatementHead {
   return classifyHead(first);
 }
@@ -120,7 +127,10 @@ export function hasBoundBaton(call: Uint8Array): boolean {
   return baton === null || isBound(baton);
 }
 
-/** Tests each distinct text once, because thousands of steps can refer to one long stored text. */
+/**
+ * True if all statements pass `test`. It tests each distinct text once, because thousands of steps
+ * can refer to one long stored text.
+ */
 export function everyText(statements: readonly string[], test: (sql: string) => boolean): boolean {
   return (statements.length > 1 ? [...new Set(statements)] : statements).every(test);
 }

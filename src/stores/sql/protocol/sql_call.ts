@@ -41,7 +41,10 @@ export interface SqlFailure {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A pipeline response continues with the JSON array of its results, and a closing brace. */
+/**
+ * Returns the start of a pipeline response. The JSON array of its results and a closing brace must
+ * follow.
+ */
 export function responseStart(baton: string | null): string {
   return `{"baton":${JSON.stringify(baton)},"base_url":null,"results":`;
 }
@@ -50,7 +53,10 @@ export function encodeFailure({ code, message }: SqlFailure): Uint8Array {
   return encoder.encode(JSON.stringify({ code, message }));
 }
 
-/** Returns null for a pipeline response, without parsing it. Its first key is `baton`. */
+/**
+ * Returns the failure in a reply. Returns null for a pipeline response, whose first key is `baton`,
+ * without parsing it.
+ */
 export function decodeFailure(reply: Uint8Array): SqlFailure | null {
   return reply[2] === "c".charCodeAt(0) ? JSON.parse(decoder.decode(reply)) : null;
 }
@@ -78,7 +84,10 @@ export function isLastChunk({ firstPage, pageCount, pages }: ImportChunk): boole
 
 const IMPORT_HEADER_BYTES = 20;
 
-/** The call starts with a zero byte, which JSON never does. */
+/**
+ * Encodes a chunk of an imported database as a call. The call starts with a zero byte, which JSON
+ * never does.
+ */
 export function encodeImport(chunk: ImportChunk): Uint8Array {
   const { importId, firstPage, pageCount, replaces, pages } = chunk;
   const header = Uint32Array.of(0, importId, firstPage, pageCount, Number(replaces));

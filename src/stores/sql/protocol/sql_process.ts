@@ -62,7 +62,10 @@ export interface WalPosition {
   readonly salt: number;
 }
 
-/** The WAL restarts at most once in between, because a checkpoint waits for replication. */
+/**
+ * Returns the number of WAL frames that were written between two positions. The WAL restarts at
+ * most once in between, because a checkpoint waits for replication.
+ */
 export function framesBetween(from: WalPosition, to: WalPosition): number {
   return to.salt === from.salt ? to.frames - from.frames : to.frames;
 }

@@ -65,8 +65,9 @@ export function encodeTicket(epoch: string, version: number): string {
 }
 
 /**
- * False for a call that is not JSON, and for the usual form of a read. Safety does not depend on
- * this result, because a sender never asks about a call without a stamp.
+ * True if the call may write, so that it needs a stamp. False for a call that is not JSON, and for
+ * the usual form of a read. Safety does not depend on this result, because a sender never asks
+ * about a call without a stamp.
  */
 export function needsStamp(call: Uint8Array): boolean {
   if (call[skipWhitespace(call)] !== OPEN_BRACE) return false;
@@ -97,16 +98,17 @@ export function readStamp(call: Uint8Array): Stamp | null {
   return readStampAfter(CALL_START, call);
 }
 
+/** Encodes the call that requests the outcome of the attempt with this stamp. */
 export function encodeQuestion(stamp: string): Uint8Array {
   return fromByteString(`${QUESTION_START}${stamp}"}`);
 }
 
-/** Returns null for any other call. */
+/** Returns the stamp of the attempt whose outcome the call requests, or null for any other call. */
 export function decodeQuestion(call: Uint8Array): Stamp | null {
   return readStampAfter(QUESTION_START, call);
 }
 
-/** The attempt has committed nothing, and never will. Only senders see this reply. */
+/** Encodes the reply that an attempt has committed nothing, and never will. Only senders see it. */
 export function encodeNotRun(ticket: string): Uint8Array {
   return fromByteString(JSON.stringify({ code: NOT_RUN, message: ticket }));
 }

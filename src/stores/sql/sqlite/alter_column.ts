@@ -74,7 +74,8 @@ function parseAlterColumn(
 }
 
 /**
- * Changes nothing if it throws. Leaves the connection in SQLite's defensive mode.
+ * Runs an `ALTER COLUMN` statement. Changes nothing if it throws. Leaves the connection in SQLite's
+ * defensive mode.
  *
  * @param extensions The files that `native` has loaded. The table may use their functions.
  */

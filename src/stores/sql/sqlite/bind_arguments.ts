@@ -16,7 +16,10 @@ function throwInvalidArguments(message: string): never {
   throw new SqlError("ARGS_INVALID", message);
 }
 
-/** A named argument may omit the prefix, and takes precedence over a positional one. */
+/**
+ * Matches the arguments to the statement's parameters, and returns the values to bind. A named
+ * argument may omit the prefix, and takes precedence over a positional one.
+ */
 export function bindArguments(statement: Statement, { args, namedArgs }: Arguments): Bindings {
   const { parameters, kind } = statement;
   if (args.length > parameters.length) {

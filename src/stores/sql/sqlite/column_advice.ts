@@ -12,7 +12,10 @@ import { listFullTextIndexes } from "./full_text_indexes.ts";
 
 const COPY = "_raft_rebuild";
 
-/** For rows that are NULL. `value` is an expression, or null if the user must choose one. */
+/**
+ * Returns advice on how to fill the rows in which the column is NULL. `value` is an expression, or
+ * null if the user must choose one.
+ */
 export function fillAdvice(table: Table, change: ColumnChange, value: string | null): string {
   return updateAdvice(table, change, {
     value,
@@ -20,7 +23,10 @@ export function fillAdvice(table: Table, change: ColumnChange, value: string | n
   });
 }
 
-/** For rows that violate a `CHECK`, either now or with the default that they would get. */
+/**
+ * Returns advice on how to update the rows that violate a `CHECK`, either now or with the default
+ * that they would get.
+ */
 export function checkAdvice(table: Table, change: ColumnChange): string {
   const { after, createTable } = change;
   const conditions = checksIn(createTable).map((check) => `NOT (${check})`);
@@ -39,8 +45,9 @@ function updateAdvice(
 }
 
 /**
- * The rows move to a copy and back. Renaming a new table instead would fail if a view or a `CHECK`
- * has the table's name.
+ * Returns advice with a script that rebuilds the table with the changed column. The rows move to a
+ * copy and back. Renaming a new table instead would fail if a view or a `CHECK` has the table's
+ * name.
  */
 export function rebuildAdvice(
   native: NativeDatabase,

@@ -76,7 +76,11 @@ function dropWithoutTriggers<T>(connection: DropConnection, triggers: string[], 
   }
 }
 
-/** @param drop Runs the statement `sql`. */
+/**
+ * Runs a `DROP TABLE` so that it changes no rows of other tables, or throws if it would.
+ *
+ * @param drop Runs the statement `sql`.
+ */
 export function dropTable<T>(connection: DropConnection, sql: string, drop: () => T): T {
   if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
   const names = leadingNames(sql);

@@ -92,7 +92,7 @@ function isFinal(status: SqlReport["status"], stream: SqlReport["stream"]): bool
   return status === "done" && stream === "closed";
 }
 
-/** The frame is valid until the next call. */
+/** Encodes the outcome of a task as a frame, which is valid until the next call. */
 export function encodeReport(report: Outcome, position: WalPosition): Uint8Array {
   const { status, stream, session, storedSql, text, migrationError = "" } = report;
   const payload = session + storedSql +

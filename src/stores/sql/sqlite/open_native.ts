@@ -19,6 +19,7 @@ import { defineVectorFunctions } from "./vector_functions.ts";
 const STANDARD_PRAGMAS = `PRAGMA legacy_alter_table = OFF; PRAGMA recursive_triggers = OFF;
   PRAGMA trusted_schema = ON; PRAGMA automatic_index = ON; PRAGMA locking_mode = NORMAL`;
 
+/** Opens a `node:sqlite` database with the standard pragmas and the extensions. */
 export function openNative(
   path: string,
   extensions: readonly string[],

@@ -40,7 +40,10 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** Throws an error whose message is the reason. */
+/**
+ * Parses the requests of a pipeline. If one is invalid, the message of the thrown error is the
+ * reason.
+ */
 export function decodeRequests(body: Uint8Array): StreamRequest[] {
   const { requests } = expectObject(JSON.parse(decoder.decode(body)), "The body");
   return expectArray(requests, "requests").map(parseStreamRequest);

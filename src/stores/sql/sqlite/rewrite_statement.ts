@@ -61,6 +61,7 @@ export function markAdded(text: string): string {
   return `/*raft<*/${text}/*>raft*/`;
 }
 
+/** Removes the text that rewrites have added from the name of a result column. */
 export function originalColumnName(name: string): string {
   return restoreQuotes(name.replace(ADDED_TEXT, ""));
 }

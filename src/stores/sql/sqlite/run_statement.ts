@@ -29,7 +29,10 @@ function resultJson(table: string, changes: unknown = 0, rowid: unknown = null):
 
 export const EMPTY_RESULT: string = resultJson(NO_ROWS);
 
-/** Returns a statement that SQLite can prepare. `input` is null if it is only described. */
+/**
+ * Rewrites libSQL's vector syntax, so that SQLite can prepare the statement. `input` is null if the
+ * statement is only described.
+ */
 export function withVectorSyntax(
   connection: Connection,
   statement: Statement,

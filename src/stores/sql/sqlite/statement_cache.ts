@@ -45,6 +45,9 @@ export class StatementCache {
   }
 }
 
+/**
+ * Closes a prepared statement. If the runtime cannot, it counts the statement's memory as garbage.
+ */
 export function discardStatement(sql: string, prepared: NativeStatement, boundBytes: number): void {
   if (prepared.close === undefined) trackGarbage(estimateBytes(sql) + boundBytes);
   else prepared.close();

@@ -51,7 +51,10 @@ const schemas = new WeakMap<Connection, { cookie: SqlValue | undefined; schema: 
 /** Null outside a trace. */
 let running: { reportCount: number; readonly columns: ColumnValues[] } | null = null;
 
-/** Returns a result whose only row has the values. */
+/**
+ * Finds the indexed values of the rows that a query visits. Returns a result whose only row has
+ * these values.
+ */
 export function traceQuery(
   connection: Connection,
   statement: Statement,

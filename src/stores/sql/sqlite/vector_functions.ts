@@ -139,7 +139,11 @@ const SEARCH_FUNCTIONS: Record<string, SqlFunction> = {
   },
 };
 
-/** @param takenNames The functions that the connection has already, which are not replaced. */
+/**
+ * Defines the vector functions on a connection.
+ *
+ * @param takenNames The functions that the connection has already, which are not replaced.
+ */
 export function defineVectorFunctions(native: NativeDatabase, takenNames: readonly string[]): void {
   for (const [name, body] of Object.entries({ ...PUBLIC_FUNCTIONS, ...SEARCH_FUNCTIONS })) {
     if (!takenNames.includes(name)) defineDeterministic(native, name, body);

@@ -39,7 +39,7 @@ const FIND_TABLE = `SELECT schema, wr FROM pragma_table_list(?)
 const FIND_TYPE = "SELECT type FROM pragma_table_xinfo(?, ?) WHERE name = ? COLLATE NOCASE";
 export const LIST_KEY_COLUMNS = "SELECT name FROM pragma_table_info(?, ?) WHERE pk";
 
-/** Returns null for any other type than `F32_BLOB(n)`. */
+/** Returns `n` for the column type `F32_BLOB(n)`, and null for any other type. */
 export function dimensionsOf(type: string): number | null {
   const dimensions = Number(FLOAT32_COLUMN.exec(type)?.[1]);
   return dimensions >= 1 && dimensions <= DIMENSIONS_MAX ? dimensions : null;
@@ -144,7 +144,11 @@ export function withoutJsonPath(message: string): string {
   return message.replace(/^(?:bad JSON path:|JSON path error near) '(vector index.*)'$/, "$1");
 }
 
-/** @param sql The stored text of an index. Returns null unless it is a vector index. */
+/**
+ * Parses the definition of a vector index.
+ *
+ * @param sql The stored text of an index. Returns null unless it is a vector index.
+ */
 export function readVectorIndex(sql: string): VectorIndex | null {
   const tokens = new Tokenizer(sql);
   const skipAll = (...words: string[]): boolean => words.every((word) => skipToken(tokens, word));

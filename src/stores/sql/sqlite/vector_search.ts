@@ -74,7 +74,11 @@ interface Call {
   readonly alias: string | null;
 }
 
-/** @param input Null if the statement will not run. */
+/**
+ * Rewrites a statement that creates or searches a vector index, so that SQLite can run it.
+ *
+ * @param input Null if the statement will not run.
+ */
 export function rewriteVectorSyntax(
   statement: Statement,
   input: Pick<Arguments, "args" | "namedArgs"> | null,

@@ -12,11 +12,17 @@ import type {
   SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 
-/** As a subquery, a compound query would convert the values of its parts to one type. */
+/**
+ * True if `wrapQuery` is safe for the query. As a subquery, a compound query would convert the
+ * values of its parts to one type.
+ */
 export function canWrap(sql: string): boolean {
   return !/\b(union|except|intersect|values)\b/i.test(sql);
 }
 
+/**
+ * Returns a query that gives the same rows with text as JSON, and then a row that marks the end.
+ */
 export function wrapQuery(sql: string, columnCount: number): string {
   const names = Array.from({ length: columnCount }, (_, index) => `c${index}`);
   // Without the concatenation, the result of a JSON function would not be quoted.
@@ -26,6 +32,7 @@ export function wrapQuery(sql: string, columnCount: number): string {
     `FROM (SELECT * FROM _raft_rows LIMIT -1 OFFSET 0) UNION ALL SELECT ${names.map(() => "''")}`;
 }
 
+/** Runs a query from `wrapQuery`, and yields the original rows. */
 export function* unwrapRows(wrapped: NativeStatement, args: Bindings): Generator<SqlValue[], void> {
   let isComplete = false;
   for (const row of wrapped.iterate(...args)) {

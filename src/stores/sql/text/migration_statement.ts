@@ -18,7 +18,10 @@ const CHECK_PRAGMAS = ["integrity_check", "quick_check", "foreign_key_check"];
 /** A command for a full-text index is short, so the rest of a long statement is not read. */
 const COMMAND_LENGTH_MAX = 1_000;
 
-/** Returns null for an ordinary statement, of which it reads only the first word. */
+/**
+ * Returns whether a statement is a schema change or a check. Returns null for an ordinary
+ * statement, of which it reads only the first word.
+ */
 export function classifyMigration(sql: string): MigrationKind | null {
   const tokens = new Tokenizer(sql);
   let verb = tokens.next();

@@ -44,7 +44,11 @@ export interface Pragma {
   readonly changesConnection: boolean;
 }
 
-/** @param tokens The tokens after `PRAGMA`. */
+/**
+ * Parses a `PRAGMA`, and throws unless it is allowed in a replicated database.
+ *
+ * @param tokens The tokens after `PRAGMA`.
+ */
 export function checkPragma(tokens: readonly string[]): Pragma {
   const schema = tokens[1] === "." ? `${quoteString(unquote(tokens[0]!))}.` : "";
   const [first = "", operator, ...rest] = tokens.slice(schema === "" ? 0 : 2);

@@ -45,7 +45,11 @@ interface Scope {
   selected?: number[];
 }
 
-/** @param words The tokens of a statement, in lower case. The result has their positions. */
+/**
+ * Finds the words in double quotes that must be columns, and cannot be strings.
+ *
+ * @param words The tokens of a statement, in lower case. The result has their positions.
+ */
 export function findQuotedColumns(words: readonly string[]): ReadonlySet<number> {
   return words.some(quotesTable) ? new ColumnScan(words).run() : new Set();
 }

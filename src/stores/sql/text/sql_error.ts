@@ -27,6 +27,7 @@ export class SqlError extends Error {
  */
 export class MigrationError extends SqlError {}
 
+/** Returns the `SQLITE_AUTH` error for something that is not allowed. */
 export function refusal(what: string, why: string): SqlError {
   return new SqlError("SQLITE_AUTH", `${what} is not allowed, because ${why}`);
 }

@@ -60,7 +60,7 @@ export interface Statement {
 const cache = new Map<string, Statement>();
 const encoder = new TextEncoder();
 
-/** Throws unless the text has exactly one statement. */
+/** Returns the classified statement of a text. Throws unless the text has exactly one statement. */
 export function parseStatement(sql: string): Statement {
   const cached = cache.get(sql);
   if (cached !== undefined) return cached;
@@ -86,7 +86,11 @@ export function* splitStatements(sql: string): Generator<string, void> {
   }
 }
 
-/** @param sql One result of `splitStatements`. */
+/**
+ * Determines the kind and the parameters of a statement. Throws if it is too large or not allowed.
+ *
+ * @param sql One result of `splitStatements`.
+ */
 export function classifyStatement(sql: string): Statement {
   if (sql.length * 3 > STATEMENT_BYTES_MAX && encoder.encode(sql).length > STATEMENT_BYTES_MAX) {
     const limit = `${STATEMENT_BYTES_MAX / MIB} MiB`;
@@ -147,7 +151,7 @@ function statementKind(verb: string, isExplain: boolean): Kind {
   return isExplain ? "explain" : kind;
 }
 
-/** Assigns positions as SQLite does. */
+/** Returns the name of the parameter at each position. It assigns positions as SQLite does. */
 export function assignParameterPositions(variables: readonly string[]): (string | undefined)[] {
   const names: (string | undefined)[] = [];
   const seen = new Set<string>();

@@ -28,6 +28,7 @@ export type StatementHead =
   | "write"
   | "other";
 
+/** Classifies a statement by its first words. */
 export function classifyHead(sql: string): StatementHead {
   // The leader classifies every request, and most need no tokenizer.
   if (/^select /i.test(sql)) return "read";

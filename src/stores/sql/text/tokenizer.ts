@@ -90,7 +90,10 @@ export interface StatementSpan {
 
 const TRIGGER_HEAD = /^(explain (query plan )?)?create (temp(orary)? )?trigger $/i;
 
-/** Returns null if only spaces, comments and semicolons follow the offset `from`. */
+/**
+ * Returns the position of the next statement from the offset `from`. Returns null if only spaces,
+ * comments and semicolons follow.
+ */
 export function findStatement(sql: string, from: number): StatementSpan | null {
   const tokens = new Tokenizer(sql);
   tokens.end = from;

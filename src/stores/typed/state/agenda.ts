@@ -103,11 +103,15 @@ export function asBlockedTimer(timer: Timer): Timer {
   return { ...timer, deadlineMs: Math.max(0, timer.deadlineMs) + BLOCKED_MS };
 }
 
+/** Returns the time at which a timer is due, also if the timer is blocked. */
 export function dueMsOf({ deadlineMs }: Timer): number {
   return deadlineMs >= BLOCKED_MS ? deadlineMs - BLOCKED_MS : deadlineMs;
 }
 
-/** A timer from before format 11 derives its id from the fields that never change. */
+/**
+ * Returns the id of a timer or an effect. A timer from before format 11 derives its id from the
+ * fields that never change.
+ */
 export function idOf(item: Timer | Effect): string {
   if (item.id !== undefined) return item.id;
   const { key, name, input, timeMs } = item as Timer;

@@ -10,7 +10,8 @@ import type { EffectPause } from "../../../core/state_machine/machine_agenda.ts"
 export const NO_PAUSE: EffectPause = { isAll: false, names: [] };
 
 /**
- * `names` lists the paused effects. While all effects are paused, it lists the exceptions instead.
+ * True if the effect `name` is paused. `names` lists the paused effects. While all effects are
+ * paused, it lists the exceptions instead.
  */
 export function isPaused({ isAll, names }: EffectPause, name: string): boolean {
   const isListed = names.includes(name);

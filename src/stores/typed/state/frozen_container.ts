@@ -29,6 +29,7 @@ interface LargeContainer {
 
 export type FrozenContainer = ContainerItems | LargeContainer;
 
+/** Captures a container's current contents. The container itself stays writable. */
 export function freezeContainer(container: Container): FrozenContainer {
   if (Array.isArray(container)) {
     return container.length > TYPED_PAGE_ENTRIES ? new LargeArray(container) : container.slice();

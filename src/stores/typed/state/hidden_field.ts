@@ -17,6 +17,7 @@ class Identity {
   }
 }
 
+/** Creates a field that attaches a value to any object, like a WeakMap. */
 export function hiddenField<Value>(): HiddenField<Value> {
   return class Field extends Identity {
     #value: Value | undefined;

@@ -11,7 +11,10 @@ export const INSPECT: unique symbol = Symbol.for("nodejs.util.inspect.custom");
 /** Bounds the recursion of one copy. A deeper view makes its own copy when it is printed. */
 const COPY_DEPTH_MAX = 100;
 
-/** `depth` is the number of nested levels that the caller prints, or null for all levels. */
+/**
+ * Copies a view of the state into plain containers for printing. `depth` is the number of nested
+ * levels that the caller prints, or null for all levels.
+ */
 export function printableCopy(view: object, depth: number | null): unknown {
   return copyContainers(view, 1 + Math.max(0, Math.min(depth ?? Infinity, COPY_DEPTH_MAX)));
 }

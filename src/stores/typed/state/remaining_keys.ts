@@ -10,8 +10,9 @@ interface Link extends IteratorYieldResult<unknown> {
 }
 
 /**
- * Only one iteration visits each deleted key, so a loop that deletes the oldest key takes linear
- * time. `deleted` may grow, but must not shrink.
+ * Returns a reusable iterable over the keys of `stored` that are not in `deleted`. Only one
+ * iteration visits each deleted key, so a loop that deletes the oldest key takes linear time.
+ * `deleted` may grow, but must not shrink.
  */
 export function remainingKeys(stored: Iterator<unknown>, deleted: Set<unknown>): Iterable<unknown> {
   const head: Link = { value: null };

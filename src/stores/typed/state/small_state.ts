@@ -14,7 +14,10 @@ const LENGTH_MAX = 64 * 1024;
 /** The punctuation around one value. */
 const ENTRY_LENGTH = 4;
 
-/** Returns null for a large state. A _container_ is an object, an array, a Map or a Set. */
+/**
+ * Returns the state as JSON, or null if it is large. A _container_ is an object, an array, a Map or
+ * a Set.
+ */
 export function smallStateJson(root: Container): string | null {
   if (isTooLarge(root)) return null;
   const document = buildSnapshotDocument(root);

@@ -41,6 +41,10 @@ function containerValues(container: Container): Iterable<unknown> {
   return isObject ? Object.values(container) : (container as unknown[]).values();
 }
 
+/**
+ * Numbers the containers that a snapshot stores separately, because they are shared or deeply
+ * nested.
+ */
 export function findReferences(
   root: Container,
   seen: { has(container: Container): boolean; add(container: Container): void } = new Set(),
@@ -123,7 +127,11 @@ export function foreignSnapshotError(): BadDataError {
   );
 }
 
-/** @throws {BadDataError} If the bytes are not the snapshot of a typed state machine. */
+/**
+ * Decodes a snapshot that is one JSON document into the state and its metadata.
+ *
+ * @throws {BadDataError} If the bytes are not the snapshot of a typed state machine.
+ */
 export function decodeDocument(bytes: Uint8Array): DecodedSnapshot {
   const document = fromJsonBytes(bytes) as Record<string, unknown> | null | undefined;
   const { state, shared: encoded, meta } = document ?? {};

@@ -134,7 +134,8 @@ class StreamDecoder {
 }
 
 /**
- * Also accepts a snapshot document (state_snapshot.ts), which has no line break.
+ * Decodes a streamed snapshot into the state and its metadata. It also accepts a snapshot document
+ * (state_snapshot.ts), which has no line break.
  *
  * @throws {BadDataError} If the bytes are not a complete snapshot of a typed state machine.
  */

@@ -70,7 +70,10 @@ function encodeToken(value: unknown, state: FrozenState): unknown {
   return label === undefined ? [kind] : [kind, label];
 }
 
-/** Each chunk takes a bounded time to produce, and may be empty. */
+/**
+ * Yields the snapshot of a frozen state as lines of JSON. Each chunk takes a bounded time to
+ * produce, and may be empty.
+ */
 export function* encodeStream(
   state: FrozenState,
   { root, meta }: { readonly root: Container; readonly meta: unknown },

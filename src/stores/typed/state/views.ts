@@ -324,6 +324,7 @@ export function dateViewOf(stored: Date, { hasNativeViews }: DraftOwner): Date {
   return new (hasNativeViews ? NativeDateView : DateView)(stored.getTime());
 }
 
+/** Returns the object through which a handler reads and changes a stored container. */
 export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner): object {
   if (kind === "array") {
     const traps = new ArrayTraps(new ArrayDraft(stored as unknown[], owner), owner);
