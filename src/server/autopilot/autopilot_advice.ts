@@ -21,6 +21,7 @@ export function lostNameFix(clusterName: string): string {
   return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
 }
 
+/** Returns the message that explains when a witness joins a restored cluster. */
 export function witnessDelayText(
   restoreAfterMs: number,
   { namesOptions }: { readonly namesOptions?: boolean },
@@ -30,7 +31,7 @@ export function witnessDelayText(
     `for ${formatDuration(restoreAfterMs)} (${setting})`;
 }
 
-/** For a node that was started as a drill on the data of a regular cluster. */
+/** Returns the fix for a node that was started as a drill on the data of a regular cluster. */
 export function notADrillFix(namesOptions: boolean): string {
   const setting = namesOptions ? "backup.restoreFrom" : "--restore-from";
   return `use an empty data directory for the drill, or omit ${setting}`;

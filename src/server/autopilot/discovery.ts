@@ -51,7 +51,7 @@ export interface DiscoveryOptions {
   readonly absoluteNames?: Set<string>;
 }
 
-/** A path contains a slash, and an address never does. */
+/** True if a discovery source names a file. A path contains a slash, and an address never does. */
 export function isFilePath(source: string): boolean {
   return /[/\\]/.test(source) && !source.includes("://");
 }

@@ -15,7 +15,10 @@
 /** Does not match most host names, because they contain a digit, a dot or a hyphen. */
 const PLAIN_WORD = /^\(?\p{L}+[):!?]?$/u;
 
-/** Preserves line numbers, and converts line endings to `\n`. */
+/**
+ * Removes the comments and labels from a list of addresses. Preserves line numbers, and converts
+ * line endings to `\n`.
+ */
 export function removeComments(text: string): string {
   const lines = text.replace(/#.*/g, "").split(/\r\n?|\n/);
   // In a single-line list, a leading `;` is not a comment. A script that joins addresses for

@@ -36,7 +36,10 @@ export interface CandidateMembers {
   readonly otherMembers: readonly Member[];
 }
 
-/** Returns the reason to wait if the member cannot be determined yet. */
+/**
+ * Finds the members that a node without an id may have been. Returns the reason to wait if the
+ * member cannot be determined yet.
+ */
 export function findLostIdCandidates(facts: LostIdFacts): CandidateMembers | string {
   const { address, leader, outcomes, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;

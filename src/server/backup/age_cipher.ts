@@ -21,7 +21,10 @@ import type { FileContent } from "./file_content.ts";
 /** The last line of the header. */
 const MAC_LINE = /\n--- .*\n/;
 
-/** Selects the source first, so that a failed self-test never looks like a damaged file. */
+/**
+ * Returns the cipher for the age format. It selects the ChaCha implementation first, so that a
+ * failed self-test never looks like a damaged file.
+ */
 export async function loadAgeCipher(): Promise<Cipher> {
   return ageCipherWith(await selectedSource());
 }

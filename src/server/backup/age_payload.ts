@@ -28,12 +28,13 @@ interface PayloadOptions {
   readonly chacha: ChaChaSource;
 }
 
+/** Returns the size of the encrypted payload for `plainBytes` bytes of input. */
 export function payloadSize(plainBytes: number): number {
   const segmentCount = Math.max(1, Math.ceil(plainBytes / PLAIN_SEGMENT_BYTES));
   return SALT_BYTES + plainBytes + segmentCount * TAG_BYTES;
 }
 
-/** Throws if no valid payload has this size. */
+/** Returns the size of a payload after decryption. Throws if no valid payload has this size. */
 export function plainSize(payloadBytes: number): number {
   const sealedBytes = payloadBytes - SALT_BYTES;
   const plainBytes = sealedBytes - Math.ceil(sealedBytes / SEALED_SEGMENT_BYTES) * TAG_BYTES;
@@ -41,6 +42,7 @@ export function plainSize(payloadBytes: number): number {
   throw new Error("the size of the payload is invalid");
 }
 
+/** Encrypts the input, and yields the payload of an age file: a salt, and then each segment. */
 export async function* sealPayload(options: PayloadOptions): AsyncGenerator<Uint8Array, void> {
   const { input, inputBytes: totalBytes } = options;
   const salt = crypto.getRandomValues(new Uint8Array(SALT_BYTES));
@@ -49,7 +51,10 @@ export async function* sealPayload(options: PayloadOptions): AsyncGenerator<Uint
   yield* convertSegments(input, { totalBytes, segmentBytes: PLAIN_SEGMENT_BYTES }, seal);
 }
 
-/** The caller must check the size with `plainSize` first. */
+/**
+ * Decrypts the payload of an age file, and yields the plain bytes. The caller must check the size
+ * with `plainSize` first.
+ */
 export async function* openPayload(options: PayloadOptions): AsyncGenerator<Uint8Array, void> {
   const { input, inputBytes } = options;
   const { open } = await payloadCipher(options, await input.read(SALT_BYTES));

@@ -35,7 +35,10 @@ export function openArchives(io: DestinationIo, all: readonly Backup[]): Promise
   }));
 }
 
-/** Each period starts at a backup, and ends before the first missing entry. */
+/**
+ * Returns the periods to which the archive can restore. Each period starts at a backup, and ends
+ * before the first missing entry.
+ */
 export function periodsOf({ backups, chunks }: Archive): Period[] {
   const periods: Period[] = [];
   for (const backup of backups) {
@@ -107,6 +110,7 @@ export async function* checkChunks(archive: Archive): AsyncGenerator<CheckedChun
   }
 }
 
+/** Returns the error for a log index to which the archive cannot restore. */
 export function unreachableError(archive: Archive, index: Index): NotFoundError {
   const fix = nearestPoints(archive, index);
   return new NotFoundError("That point is outside the archive, or a chunk is missing", { fix });
@@ -122,6 +126,7 @@ export function damageError(
   return new BadDataError(`Cannot use the chunk ${file}: ${problem}`, fix);
 }
 
+/** Returns fixes that suggest the restorable points before and after an unreachable `index`. */
 export function nearestPoints(archive: Archive, index: Index): string[] {
   const periods = periodsOf(archive);
   const before = periods.findLast(({ from }) => from.index < index)?.to;

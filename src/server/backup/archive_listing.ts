@@ -89,7 +89,9 @@ function byName(one: Chunk, other: Chunk): number {
   return one.file < other.file ? -1 : 1;
 }
 
-/** Holds every chunk of the range in memory. */
+/**
+ * Lists the archive chunks of a cluster in a range, sorted by name. It holds all of them in memory.
+ */
 export async function listChunks(
   io: DestinationIo,
   id: ClusterId,
@@ -100,7 +102,10 @@ export async function listChunks(
   return pages.flat().sort(byName);
 }
 
-/** Merges while it lists, so that a long run of ordinary chunks needs constant memory. */
+/**
+ * Returns an outline of the archive, in which each long run of ordinary chunks is one element. It
+ * merges while it lists, so that such a run needs constant memory.
+ */
 export async function listOutline(
   io: DestinationIo,
   id: ClusterId,

@@ -37,9 +37,9 @@ export interface AutomaticPlan extends Replay {
 }
 
 /**
- * `latest` is the newest backup that the caller has found. The plan can start from another backup
- * of that cluster: a newer one that was written meanwhile, or an older one if `latest` is after the
- * cut.
+ * Chooses the backup and the last log index for an automatic restore. `latest` is the newest backup
+ * that the caller has found. The plan can start from another backup of that cluster: a newer one
+ * that was written meanwhile, or an older one if `latest` is after the cut.
  */
 export async function planAutomatic(io: DestinationIo, latest: Backup): Promise<AutomaticPlan> {
   const all = await readHistories(io, latest.clusterName);

@@ -51,7 +51,7 @@ export function readBlock(io: DestinationIo, backup: Backup, offset: number): Pr
 }
 
 /**
- * Returns null if the backup is plain.
+ * Returns the encryption label of a backup, or null if the backup is plain.
  *
  * @throws {SnapshotFault} If the label is damaged.
  */

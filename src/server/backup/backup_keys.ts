@@ -53,6 +53,7 @@ interface KeyFile {
   readonly problem: string | null;
 }
 
+/** Returns the short id of a backup key, which is a hash of its public key. */
 export function keyIdOf(recipient: string): string {
   return sha256OfText(recipient).slice(0, 8);
 }

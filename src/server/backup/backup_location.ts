@@ -67,7 +67,10 @@ const PROBLEMS: Readonly<Record<BucketProblem["problem"], string>> = {
 
 const KEY_LIKE_OPTION = /^(backup|encryption|age)?_?keys?_?(file|path)?$/i;
 
-/** Returns null if the destination is a directory. */
+/**
+ * Parses an `s3://` destination and its settings, or returns the problem with them. Returns null if
+ * the destination is a directory.
+ */
 export function parseBucket(
   destination: string,
   { endpoint, region }: { readonly endpoint?: unknown; readonly region?: unknown },
@@ -95,7 +98,10 @@ export function parseBucket(
   return { name, bucketUrl, region, prefix: folders.map((one) => `${one}/`).join("") };
 }
 
-/** Does not access the destination yet. The S3 modules are loaded only if they are needed. */
+/**
+ * Returns the destination for a directory or an S3 URL, without accessing it yet. The S3 modules
+ * are loaded only if they are needed.
+ */
 export async function openLocation(
   runtime: Runtime,
   location: BackupLocation,

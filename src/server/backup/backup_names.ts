@@ -41,7 +41,10 @@ const BACKUP_FILE = new RegExp(
     "\\.([0-9a-f]{32})\\.(\\d{1,16})\\.([0-9a-f]{8})\\.(?:snapshot|verified)$",
 );
 
-/** Characters that a destination may not accept are percent-encoded, with `=` instead of `%`. */
+/**
+ * Returns the prefix of a cluster's file names: its name and a dot. Characters that a destination
+ * may not accept are percent-encoded, with `=` instead of `%`.
+ */
 export function clusterFilePrefix(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName)
     .replace(/[.!~*'()]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);

@@ -46,7 +46,8 @@ export async function selectBackups(
 }
 
 /**
- * Without a file name, returns the backup that `--restore latest` would restore.
+ * Returns the backup with the selected file name. Without a file name, returns the backup that
+ * `--restore latest` would restore.
  *
  * @throws {NotFoundError} If there is no such backup.
  * @throws {RefusedError} If the destination has several cluster names or competing histories.

@@ -49,6 +49,7 @@ const LABEL_BODY = "((?:[A-Za-z0-9+/]{64}\\n)*[A-Za-z0-9+/]{0,63})\\n";
 const KEY_ID = new RegExp(BEFORE_LABEL + LABEL_LINE);
 const LABEL = new RegExp(BEFORE_LABEL + LABEL_LINE + LABEL_BODY);
 
+/** Returns the arguments with which a label is stored in the header of an age file. */
 export function labelArguments({ keyId, plainBytes }: Label): string[] {
   return ["raft", keyId, String(plainBytes)];
 }
@@ -57,12 +58,18 @@ function textOf(head: Uint8Array, bytesMax: number): string {
   return new TextDecoder().decode(head.subarray(0, bytesMax));
 }
 
-/** Returns null if the file is plain, or if its label is damaged. */
+/**
+ * Returns the key id in an encrypted file's label. Returns null if the file is plain, or if its
+ * label is damaged.
+ */
 export function parseKeyId(head: Uint8Array): string | null {
   return KEY_ID.exec(textOf(head, KEY_ID_HEAD_BYTES))?.[1] ?? null;
 }
 
-/** Returns null if the file is plain, or if its label is damaged. */
+/**
+ * Parses the label at the start of an encrypted file. Returns null if the file is plain, or if its
+ * label is damaged.
+ */
 export function parseLabel(head: Uint8Array): Label | null {
   if (parseKeyId(head) === null) return null;
   const [, keyId, plainBytes, lines = ""] = LABEL.exec(textOf(head, LABEL_HEAD_BYTES)) ?? [];

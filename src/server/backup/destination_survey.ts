@@ -116,7 +116,10 @@ export async function readHistories(
   }
 }
 
-/** Also checks the snapshot headers, because older releases write no membership records. */
+/**
+ * Returns the newest known members of a cluster, from its membership record or a later backup. The
+ * snapshot headers are checked because older releases write no membership records.
+ */
 export async function readRecordedMembers(
   io: DestinationIo,
   { record, backups }: History,

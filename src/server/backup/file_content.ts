@@ -37,8 +37,9 @@ export async function* inSlices(
 }
 
 /**
- * The last part is yielded only after the content has ended without an error. The buffer is reused,
- * so each part is valid only until the next part is requested.
+ * Yields the content in parts of `bytesMax` bytes, of which the last may be shorter. The last part
+ * is yielded only after the content has ended without an error. The buffer is reused, so each part
+ * is valid only until the next part is requested.
  */
 export async function* inParts(
   { chunks, totalBytes }: FileContent,

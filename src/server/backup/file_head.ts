@@ -15,7 +15,10 @@ import type { DestinationIo } from "./destination.ts";
 /** The maximum size of a membership record or a snapshot header. */
 const HEAD_BYTES_MAX = 1_048_576;
 
-/** Returns an empty array if only this file is unreadable. Rejects on any other error. */
+/**
+ * Reads up to `HEAD_BYTES_MAX` bytes from the start of a file. Returns an empty array if only this
+ * file is unreadable. Rejects on any other error.
+ */
 export async function readFileStart(
   io: DestinationIo,
   { file, bytes }: Pick<Backup, "file" | "bytes">,
@@ -36,6 +39,7 @@ export function isUnreadable(error: unknown): error is FileError | DeniedError {
     : error instanceof DeniedError;
 }
 
+/** True if the error means that a file does not exist. */
 export function isMissing(error: unknown): boolean {
   return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
 }

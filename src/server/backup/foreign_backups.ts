@@ -71,6 +71,7 @@ export async function findForeignBackup(
   return null;
 }
 
+/** True if the header shows that another cluster with the same id wrote the snapshot. */
 export function isForeign(header: SnapshotMeta, known: KnownMembers): boolean {
   const { configuration, sinceIndex, logTimeMs = Infinity } = known;
   if (header.lastIncludedIndex < sinceIndex && header.logTimeMs <= logTimeMs) return false;

@@ -55,6 +55,7 @@ export interface ClusterStart {
   readonly sources: readonly ClusterId[];
 }
 
+/** Returns the number of a cluster's last backup and the sequence number of its last record. */
 export function lastWritePosition({ clusterId, backups, recordFiles }: History): WritePosition {
   const backupNumber = backups.at(-1)?.number ?? 0;
   return { clusterId, backupNumber, sequence: recordFiles.at(-1)?.sequence ?? 0 };
@@ -70,6 +71,7 @@ export function outrankingHistories(history: History, all: readonly History[]): 
   return recordFiles.at(-1)?.isHeld ? others.filter(({ backups }) => backups.length > 0) : [];
 }
 
+/** Decides which clusters at a destination are current, and which backup is the latest. */
 export function resolveHistories(all: readonly History[]): ResolvedHistory {
   const counted = all.filter(({ isRetired }) => !isRetired);
   const free = counted.filter((one) => outrankingHistories(one, all).length === 0);
@@ -155,8 +157,8 @@ export function rivalsOfRestore(
 }
 
 /**
- * If the cluster started empty, older backups that were copied to the destination later also take
- * precedence over its own backups.
+ * Returns the lineage for a cluster's next membership record. If the cluster started empty, older
+ * backups that were copied to the destination later also take precedence over its own backups.
  */
 export function nextLineage(
   own: History,

@@ -27,6 +27,7 @@ export function noKeyFileFix(keyId: string): Words {
   };
 }
 
+/** Returns the fix for a writer that has no key although the encryption marker exists. */
 export function markerFix(marker: string): Words {
   const turnOff = `or delete ${marker} at the destination to allow plain backups again`;
   return { program: `set the option key, ${turnOff}`, command: `set --backup-key, ${turnOff}` };

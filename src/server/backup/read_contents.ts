@@ -27,8 +27,8 @@ export interface SnapshotContents {
 }
 
 /**
- * Returns null if the bytes that it reads are corrupt. The keys of a SQL cluster follow its whole
- * database, so they are read only with `readsPages`.
+ * Summarizes the state in a snapshot file. Returns null if the bytes that it reads are corrupt. The
+ * keys of a SQL cluster follow its whole database, so they are read only with `readsPages`.
  */
 export async function readSnapshotContents(
   runtime: Runtime,

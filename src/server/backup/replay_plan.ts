@@ -48,7 +48,10 @@ function isCalendarDay(day: string): boolean {
   return new Date(day).toISOString().startsWith(day);
 }
 
-/** Returns null if the text is invalid. */
+/**
+ * Parses the point to restore: `latest`, a log index, an ISO time, or a duration before `nowMs`.
+ * Returns null if the text is invalid.
+ */
 export function parseTarget(text: string, nowMs: number): Target | null {
   if (text === "latest") return { timeMs: Infinity };
   if (/^\d+$/.test(text)) return { index: Number(text) };

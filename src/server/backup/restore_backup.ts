@@ -129,7 +129,11 @@ export async function restoreBackup(
   }
 }
 
-/** The credentials of a cluster that has never had an archive need not allow listing one. */
+/**
+ * Ignores a denied listing of the archive, unless the cluster may have an archive. Rethrows any
+ * other error. The credentials of a cluster that has never had an archive need not allow listing
+ * one.
+ */
 export async function rethrowIfArchived(
   context: RestoreContext,
   backup: Backup,
@@ -224,7 +228,10 @@ async function highestRecordedRevision(io: DestinationIo, clusterName: string): 
   return Math.max(highestRevisionOf(await io.list(clusterFilePrefix(clusterName))), ...recorded);
 }
 
-/** Returns null if the backup is damaged, unreadable or deleted, or if its key is missing. */
+/**
+ * Summarizes the state in a backup. Returns null if the backup is damaged, unreadable or deleted,
+ * or if its key is missing.
+ */
 export async function readBackupContents(
   { runtime, destination, signal }: RestoreContext,
   backup: Backup,
@@ -252,7 +259,10 @@ interface OpenedBackup {
   readonly rethrowWithAdvice: (error: unknown) => never;
 }
 
-/** Rejects if the header or the end of the backup is damaged or unreadable, or its key is missing. */
+/**
+ * Checks a backup against its file name, and returns a runtime and a path with which to read it.
+ * Rejects if the header or the end of the backup is damaged or unreadable, or its key is missing.
+ */
 export async function openBackup(
   context: Pick<RestoreContext, "runtime" | "destination"> & { readonly io: DestinationIo },
   { backup, adviceIfDamaged }: { readonly backup: Backup; readonly adviceIfDamaged: string | null },

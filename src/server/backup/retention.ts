@@ -25,7 +25,10 @@ const SPAN_PARTS = 24;
 /** Aligns weekly periods to Mondays. The Unix epoch was on a Thursday. */
 const MONDAY_MS = 4 * 86_400_000;
 
-/** `backups` must be sorted oldest first, and may include backups of other clusters. */
+/**
+ * Returns the cluster's verified backups that the retention policy does not keep. `backups` must be
+ * sorted oldest first, and may include backups of other clusters.
+ */
 export function expiredBackups(
   backups: readonly Backup[],
   { clusterId, keep }: { readonly clusterId: ClusterId; readonly keep: RetentionPolicy },
@@ -45,7 +48,7 @@ export function longestRetentionMs(keep: RetentionPolicy): number {
   return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
 }
 
-/** Returns 0 if the cluster has fewer than two verified backups. */
+/** Returns the median time between a cluster's verified backups, or 0 if it has fewer than two. */
 export function medianIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const gaps = own.slice(1).map(({ timeMs }, at) => timeMs - own[at]!.timeMs);
@@ -71,7 +74,7 @@ export function expiredUnverified(
   );
 }
 
-/** Implements rule 2. */
+/** Returns the backups within a time span from the newest, and one before that span (rule 2). */
 export function backupsWithinPeriod(
   newestFirst: readonly Backup[],
   { count, unitMs }: RetentionPeriod,

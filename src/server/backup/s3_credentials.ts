@@ -16,7 +16,10 @@ export interface S3Credentials {
   readonly sessionToken?: string;
 }
 
-/** `source` describes the origin of the `RAFT_S3_*` values in error messages. */
+/**
+ * Returns the S3 credentials in the `RAFT_S3_*` values, and throws if they are missing or invalid.
+ * `source` describes the origin of the values in error messages.
+ */
 export function credentialsFromVariables(
   values: Readonly<Record<string, string | undefined>>,
   source: string,
@@ -65,8 +68,8 @@ const NO_SECTION = "";
 type VariableAssignment = readonly [name: string, value: string];
 
 /**
- * If several profiles have an access key id, `[default]` is used. Values from different named
- * profiles are never combined.
+ * Parses a file of S3 credentials in the AWS format. If several profiles have an access key id,
+ * `[default]` is used. Values from different named profiles are never combined.
  */
 export function parseCredentials(text: string, path: string): S3Credentials {
   const profiles = readProfiles(text);

@@ -41,7 +41,10 @@ export function isThrottled({ status, code }: S3Rejection): boolean {
   return status === 503 || status === 429 || code === "SlowDown";
 }
 
-/** Returns a `NetworkError` if a retry may succeed. */
+/**
+ * Converts an error response of the S3 server to an error. It is a `NetworkError` if a retry may
+ * succeed.
+ */
 export function rejectionError(rejection: S3Rejection, request: FailedRequest): RaftError {
   const { status, code, summary } = rejection;
   const message = `The S3 server at ${describeHostAndProxy(request)} returned ${summary}`;

@@ -87,7 +87,11 @@ export class SavedFile {
   }
 }
 
-/** @throws {RefusedError} If the path is a directory, or exists and may not be overwritten. */
+/**
+ * Checks that a file may be saved at the path.
+ *
+ * @throws {RefusedError} If the path is a directory, or exists and may not be overwritten.
+ */
 export async function checkFree(
   runtime: Runtime,
   { path, overwrite }: SavedFileOptions,

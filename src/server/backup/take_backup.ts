@@ -93,6 +93,7 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
 }
 
 /**
+ * Writes a snapshot of the source to the destination as a backup, and then deletes expired backups.
  * Expired backups are deleted even if the write fails, because that may free space. They are never
  * deleted without a check for foreign backups, which needs the header of the new snapshot.
  */

@@ -39,7 +39,10 @@ export function readinessPage(node: ProbedNode): HttpResponse {
   return probePage(node.raft?.isStuck ? STUCK : node.raft?.deviates ? DIVERGED : null);
 }
 
-/** `failure` is null if the probe succeeds. */
+/**
+ * Returns the text response of a probe: `ok` if `failure` is null, and else the failure with status
+ * 503.
+ */
 export function probePage(failure: string | null): HttpResponse {
   const body = `${failure ?? "ok"}\n`;
   return { status: failure === null ? 200 : 503, contentType: TEXT_TYPE, body };

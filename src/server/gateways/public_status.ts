@@ -43,7 +43,7 @@ export function hasErrorText(event: string, fields: Readonly<Record<string, unkn
   return fields["stuck"] === true || FAILURE_EVENTS.includes(event);
 }
 
-/** A stuck node rejects requests with a message that quotes the reason. This removes that part. */
+/** Hides the reason that a stuck node quotes in the message with which it rejects requests. */
 export function withoutStuckReason(message: string): string {
   return replaceStuckReason(message, ` (${HIDDEN_DETAILS})`);
 }
@@ -62,6 +62,9 @@ export function privateTexts(status: Status): Map<string, string> {
   return texts;
 }
 
+/**
+ * Returns the status with its private texts replaced in all notes, warnings, alarms and reasons.
+ */
 export function publicStatus<Full extends Status>(status: Full): Full {
   // One node's reason can be the start of another's. Replacing the shorter one first would leave
   // the rest of the longer one visible, so the longest is replaced first.

@@ -19,7 +19,10 @@ const RETRY_MS = 50;
 
 const TEMPORARY_ERRORS = [NoQuorumError, OverloadedError, StaleReadError] as const;
 
-/** Repeats a linearizable read until one succeeds, because the node may not have a leader yet. */
+/**
+ * Waits until the node can serve reads, and returns its applied index. It repeats a linearizable
+ * read until one succeeds, because the node may not have a leader yet.
+ */
 export function awaitCaughtUp(
   node: RaftNode,
   options: WaitOptions,

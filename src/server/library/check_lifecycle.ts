@@ -25,6 +25,9 @@ export function checkBooleanOption(name: string, value: unknown): void {
   }
 }
 
+/**
+ * Validates the options that control how a node runs and stops, such as `dev` and `leaveOnStop`.
+ */
 export function checkLifecycle(options: AnyOptions): void {
   const { monitor, leaveOnStop, selfRepair, signal, onWait, backups } = options;
   if (monitor !== undefined && !(monitor instanceof RaftMonitor)) {

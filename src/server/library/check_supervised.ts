@@ -199,6 +199,7 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
   );
 }
 
+/** Throws if `backup.archiveKeys` is set for a typed or custom state machine. */
 export function checkArchiveKeys(
   { backup }: SupervisedOptions,
   machine: NodeOptions["stateMachine"],

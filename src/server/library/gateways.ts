@@ -13,8 +13,8 @@ let etcdPort: typeof EtcdPort | null = null;
 let apiPort: typeof ApiPort | null = null;
 
 /**
- * Simulations import the gateways in advance, because a real import would never finish under a
- * simulated clock.
+ * Imports the etcd gateway. Simulations import the gateways in advance, because a real import would
+ * never finish under a simulated clock.
  */
 export async function preloadEtcdPort(): Promise<void> {
   etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;

@@ -33,7 +33,10 @@ type LeavingNode =
   & Partial<Pick<RaftNode, "preferredSuccessor">>
   & { status(): { readonly format: number } };
 
-/** Resolves after the removal is committed. If it rejects, the node keeps running. */
+/**
+ * Removes this node from its cluster. Resolves after the removal is committed. If it rejects, the
+ * node keeps running.
+ */
 export async function removeSelf(node: RaftNode, options: WaitOptions): Promise<void> {
   const { client, nodeId: id, runtime: { clock } } = node;
   const [timeoutMs, signal] = [options.timeoutMs ?? CLIENT_TIMEOUT_MS, options.signal];
@@ -49,9 +52,9 @@ export async function removeSelf(node: RaftNode, options: WaitOptions): Promise<
 }
 
 /**
- * If the node cannot leave, it logs the reason and stops as a member. A node that postpones an
- * upgrade (`holdFormat` or `holdVersion`) gives up only its vote, because its removal would let the
- * upgrade proceed.
+ * Removes the node from its cluster, and stops it. If the node cannot leave, it logs the reason and
+ * stops as a member. A node that postpones an upgrade (`holdFormat` or `holdVersion`) gives up only
+ * its vote, because its removal would let the upgrade proceed.
  */
 export async function leaveOnStop(
   node: LeavingNode,

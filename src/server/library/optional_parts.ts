@@ -14,7 +14,7 @@ let supervisorLoaded: Promise<typeof supervisor> | null = null;
 let leaveLoaded: Promise<typeof leave> | null = null;
 let healthLoaded: Promise<typeof health> | null = null;
 
-/** Needed for the options `discovery`, `selfRepair` and `backup`. */
+/** Imports the supervisor, which the options `discovery`, `selfRepair` and `backup` need. */
 export function loadSupervisor(): Promise<typeof supervisor> {
   return supervisorLoaded ??= import("./supervisor.ts");
 }

@@ -19,7 +19,9 @@ import type * as httpPages from "../pages/http_pages.ts";
 
 let pagesLoaded: Promise<typeof httpPages> | null = null;
 
-/** The import is cached for tests in virtual time. See optional_parts.ts. */
+/**
+ * Imports the HTTP pages. The import is cached for tests in virtual time. See optional_parts.ts.
+ */
 export function loadPages(): Promise<typeof httpPages> {
   return pagesLoaded ??= import("../pages/http_pages.ts");
 }

@@ -70,6 +70,7 @@ function checkDirectoryOptions(options: Omit<RecoverDirectoryOptions, "confirm">
   checkIndex("above", above);
 }
 
+/** Implements `verifyBackups` of disaster_recovery.ts. */
 export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBackup[]> {
   checkOptions(options, VERIFY);
   checkBooleanOption("latest", options.latest);
@@ -99,6 +100,7 @@ export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBac
   );
 }
 
+/** Implements `restoreBackup` of disaster_recovery.ts. */
 export async function restore(options: RestoreBackupOptions): Promise<RestoredCluster> {
   checkOptions(options, RESTORE);
   checkDirectoryOptions(options);
@@ -124,6 +126,7 @@ export async function restore(options: RestoreBackupOptions): Promise<RestoredCl
   return { ...point, clusterName, clusterId, revision, oldAddresses, rivalIds, warnings };
 }
 
+/** Implements `planRecovery` of disaster_recovery.ts. */
 export async function plan(
   dataPaths: readonly string[],
   options: { readonly runtime?: Runtime },
@@ -162,6 +165,7 @@ function checkComparable(one: SurvivingDirectory, other: SurvivingDirectory): vo
   });
 }
 
+/** Implements `recoverDirectory` of disaster_recovery.ts. */
 export async function recover(options: RecoverDirectoryOptions): Promise<RecoveredCluster> {
   reportUnknownOptions(options, RECOVER);
   checkDirectoryOptions(options);

@@ -60,7 +60,10 @@ const NO_ROUTES: Routes = {
   sourceFor: () => Promise.resolve(null),
 };
 
-/** Resolves after the first node has started, or after the autopilot has ended without one. */
+/**
+ * Runs a node under the autopilot, which may delay or repeat its start. Resolves after the first
+ * node has started, or after the autopilot has ended without one.
+ */
 export async function supervise(
   lifecycle: SupervisedLifecycle,
   options: SupervisedOptions & { readonly runtime: Runtime },

@@ -10,7 +10,7 @@ import { withCommandId } from "../../base/errors.ts";
 import type { Bytes } from "../../base/types.ts";
 import type { QueryFreshness, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 
-/** Resolves after this node has applied the command. */
+/** Proposes a command, and resolves after this node has applied it. */
 export function awaitProposal(
   node: Requests,
   command: Uint8Array,

@@ -45,8 +45,9 @@ export async function resetDevelopmentDirectory(runtime: Runtime, path: string):
 }
 
 /**
- * Call this before the directory is opened. If the node wrote its data first and then crashed, the
- * directory would lack the marker, and the next start would refuse it.
+ * Marks a data directory as that of a development server. Throws if it has other data, or if the
+ * options name other nodes. Call this before the directory is opened. If the node wrote its data
+ * first and then crashed, the directory would lack the marker, and the next start would refuse it.
  */
 export async function markDevelopmentDirectory(
   files: FileSystem,

@@ -36,8 +36,9 @@ const CALLS_SHARE = 0.85;
 const WRITES_SHARE = 0.9;
 
 /**
- * A write can wait for the leader's write lock for longer than the stop may take. If it is
- * cancelled in time, it fails with a retryable error instead of an unknown outcome.
+ * Cancels the node's pending SQL writes shortly before the timeout of a stop. A write can wait for
+ * the leader's write lock for longer than the stop may take. If it is cancelled in time, it fails
+ * with a retryable error instead of an unknown outcome.
  *
  * @param signal Aborted when the graceful phase has ended.
  */
@@ -51,6 +52,7 @@ export async function cancelWritesBeforeTimeout(
 }
 
 /**
+ * Transfers leadership, if this node has it, and waits for the pending requests before a stop.
  * Resolves early if no other voter is connected, because nothing can be committed then. That is
  * common, because an application often stops all its nodes together.
  */

@@ -53,6 +53,7 @@ export function withRoleFlags(
   );
 }
 
+/** Returns the error message for a node that has no cluster, and no option to form or join one. */
 export function noFormation(id: NodeId, path: string): Words {
   const what = `Cannot start node ${id}, because the data directory "${path}" does not belong to ` +
     "a cluster yet";
@@ -89,7 +90,10 @@ export const WRONG_JOIN_FIX: Words = {
   command: "check --join and --cluster",
 };
 
-/** For a joining node that reached only other clusters. `whose` describes the right cluster. */
+/**
+ * Returns the fix for a joining node that reached only other clusters. `whose` describes the right
+ * cluster.
+ */
 export function findMembersFix(id: NodeId, whose: string): Words {
   const what = `use the current addresses of members of ${whose}`;
   return {
@@ -107,7 +111,8 @@ export function rejoinFix(id: NodeId, member: Address): Words[] {
 }
 
 /**
- * For a witness that is registered as a server, or the reverse. `isWitness` is the registered role.
+ * Returns the fix for a witness that is registered as a server, or the reverse. `isWitness` is the
+ * registered role.
  */
 export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
@@ -120,7 +125,10 @@ export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): r
   ];
 }
 
-/** For a node whose cluster was replaced. `why` is the reason to keep the old data directory. */
+/**
+ * Returns the fix for a node whose cluster was replaced. `why` is the reason to keep the old data
+ * directory.
+ */
 export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
   return [
     `keep the old data directory: ${why}`,
@@ -132,7 +140,7 @@ export function joinSuccessorFix(id: NodeId, member: Address, why: string): Word
   ];
 }
 
-/** `own` is the previous address of the removed node. */
+/** Returns the fix that adds a removed node again. `own` is its previous address. */
 export function removedFix(id: NodeId, member: Address, own: Address): Words {
   return joinAdvice("to add it again", { id, data: "NEW", join: member, listen: own });
 }
@@ -156,7 +164,10 @@ function replaceLostFix(id: NodeId, member: Address): Words[] {
   }, joinAdvice("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
-/** For a node that has lost its data, while the other voters cannot commit its replacement. */
+/**
+ * Returns the fix for a node that has lost its data, while the other voters cannot commit its
+ * replacement.
+ */
 export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
   return [
     `start node ${id} with its original data directory, which may have been moved or not mounted`,
@@ -169,7 +180,10 @@ export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
-/** For a node whose id is registered with another data directory, if no details are available. */
+/**
+ * Returns the fix for a node whose id is registered with another data directory, if no details are
+ * available.
+ */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   return [
     checkNodeFix(id, member),
@@ -184,7 +198,10 @@ export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   ];
 }
 
-/** For a member of another cluster that bootstrapped cluster `clusterId` in `path` by mistake. */
+/**
+ * Returns the fix for a member of another cluster that bootstrapped cluster `clusterId` in `path`
+ * by mistake.
+ */
 export function wrongBootstrapFix(
   id: NodeId,
   { member, path, clusterId }: {
@@ -211,6 +228,9 @@ interface NamedCluster {
   readonly clusterName: string;
 }
 
+/**
+ * Returns the message for a node whose configured peers belong to another cluster than its data.
+ */
 export function twoClusters(
   own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
   other: NamedCluster & { readonly addresses: readonly Address[] },
@@ -296,13 +316,14 @@ export function switchClusterFix(
   ];
 }
 
+/** Returns the fix for a member whose address has changed. */
 export function movedFix(id: NodeId, address: Address): string {
   const command = setAddressCommand(id, address);
   return `the leader normally updates the address; otherwise run ${command}; if ` +
     "there is no leader, restart all nodes with their current addresses in --peers";
 }
 
-/** For a node whose host name resolves only to a loopback address. */
+/** Returns the fix for a node whose host name resolves only to a loopback address. */
 export function hostNameFix(name: string): string {
   return `map ${name} to this machine's network address in /etc/hosts, and restart the node`;
 }

@@ -21,7 +21,9 @@ export function statusRequest({ refusal }: HelloReply): ReturnType<NodeCall["req
   return refusal === "none" ? { type: "status", correlationId: 1 } : null;
 }
 
-/** Without a `request`, only performs the handshake. */
+/**
+ * Connects to a node and sends the probe's `request`. Without one, it only performs the handshake.
+ */
 export function probeNode(runtime: Runtime, probe: Probe): ReturnType<typeof callNode> {
   const { request = () => null, timeoutMs = ADDRESS_CHECK_TIMEOUT_MS } = probe;
   return callNode(runtime, { ...probe, request, connectTimeoutMs: timeoutMs, timeoutMs });

@@ -20,6 +20,7 @@ interface FetchOptions extends Pick<PageServerOptions, "respond"> {
   readonly basePath: string;
 }
 
+/** Serves a request for one of the node's pages, as a `fetch` handler does. */
 export async function fetchPage(request: Request, options: FetchOptions): Promise<Response> {
   const page = await pageFor(request, options).catch(failurePage);
   const headers = { ...pageHeaders(page), "content-type": page.contentType };

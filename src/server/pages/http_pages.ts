@@ -77,7 +77,11 @@ const TOKEN_MS = 1_000;
 
 const STOPPED = "the node has stopped";
 
-/** @throws {NetworkError} If the server cannot listen on the address. */
+/**
+ * Opens the node's pages for metrics, health, status and browsers.
+ *
+ * @throws {NetworkError} If the server cannot listen on the address.
+ */
 export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPages> {
   const { listen, basePath, readToken, tls, insecure, network, clock, logger, usage } = options;
   const isSecret = listen === undefined || tls !== undefined || insecure || isLoopback(listen);

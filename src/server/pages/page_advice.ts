@@ -18,7 +18,10 @@ export const TOKEN_NAME = "http-token";
 
 export const CROSS_ORIGIN = "A page on another origin may not read data";
 
-/** `problem` is the reason why the request's certificate was not accepted. */
+/**
+ * Returns the message that names the credentials needed to view keys. `problem` is the reason why
+ * the request's certificate was not accepted.
+ */
 export function credentialsRequiredMessage(
   takesToken: boolean,
   problem: string | undefined,

@@ -64,7 +64,10 @@ export function authorizationOf(header: (name: string) => string | null): string
   return token === null ? header("authorization") ?? "" : `Bearer ${token}`;
 }
 
-/** Browsers send no `Origin` header with a GET request to the page's own origin. */
+/**
+ * Returns `isCrossOrigin: true` if the headers show a request from another origin. Browsers send no
+ * `Origin` header with a GET request to the page's own origin.
+ */
 export function originFields(
   header: (name: string) => string | null,
 ): Pick<PageRequest, "isCrossOrigin"> {

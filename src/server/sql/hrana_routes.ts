@@ -27,6 +27,8 @@ import { withStaleReads } from "./stale_reads.ts";
 const CONSISTENCY_PREFIX = /^\/(stale|lease)\/+/;
 
 /**
+ * Serves one HTTP request of Hrana, the protocol of libSQL clients.
+ *
  * @param staleMaxAgeMs If set, the request is a stale read on any path.
  * @throws {Problem} If there is no such route, or the body is not valid for it.
  */

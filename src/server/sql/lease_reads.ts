@@ -9,7 +9,10 @@ import { encodeLeaseCall } from "../../stores/sql/protocol/lease_call.ts";
 import type { CallSender } from "./send_call.ts";
 import { isUnparsedCall } from "./stale_reads.ts";
 
-/** Marks only plain reads. Writes and interactive transactions are sent unchanged. */
+/**
+ * Wraps a sender so that it sends plain reads as lease reads. Writes and interactive transactions
+ * are sent unchanged.
+ */
 export function withLeaseReads(sender: CallSender): CallSender {
   return {
     origin: sender.origin,

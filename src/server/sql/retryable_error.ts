@@ -47,7 +47,10 @@ interface DriverError {
   readonly originalMessage?: string;
 }
 
-/** `wrappers` holds the outer errors that were already visited, to detect a cycle of causes. */
+/**
+ * True if the error is temporary and its request has certainly committed nothing. `wrappers` holds
+ * the outer errors that were already visited, to detect a cycle of causes.
+ */
 export function isSafeToRetry(thrown: unknown, wrappers: readonly unknown[] = []): boolean {
   if (typeof thrown !== "object" || thrown === null || wrappers.includes(thrown)) return false;
   if (mayHaveCommitted(thrown)) return false;

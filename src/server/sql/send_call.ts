@@ -72,7 +72,10 @@ export interface CallSender {
 
 type CallClient = Pick<RaftClient, typeof sendCall> & { readonly [callOrigin]?: CallOrigin };
 
-/** `timeoutMs` limits only the wait for a leader. */
+/**
+ * Returns a sender of SQL calls for a client or for a node in this process. `timeoutMs` limits only
+ * the wait for a leader.
+ */
 export function createCallSender(
   target: CallClient | Raft,
   options: Pick<RequestOptions, "timeoutMs">,

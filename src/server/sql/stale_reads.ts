@@ -24,7 +24,10 @@ const ONLY_QUERIES: SqlFailure = {
     "later. Use a URL without /stale/, or the default consistency.",
 };
 
-/** The node that runs a request refuses its writes. A `maxAgeMs` of 0 allows any age. */
+/**
+ * Wraps a sender so that it sends each request as a stale read. The node that runs a request
+ * refuses its writes. A `maxAgeMs` of 0 allows any age.
+ */
 export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender {
   return {
     isReadOnly: true,

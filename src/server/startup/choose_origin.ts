@@ -32,7 +32,10 @@ export function chooseOrigin(
   return originOfRestore(latest, backups);
 }
 
-/** The result of `--restore latest`. The health check of a running cluster also calls this. */
+/**
+ * Returns how `--restore latest` would create the cluster, or the reason why it cannot. The health
+ * check of a running cluster also calls this.
+ */
 export function originOfRestore(
   latest: (BackupListing & { readonly kind: "listed" })["latest"],
   { allowNew }: Pick<BackupFacts, "allowNew">,

@@ -10,7 +10,9 @@ const FNV_OFFSET = 0x6c62272e07bb014262b821756295c58dn;
 const FNV_PRIME = 0x0000000001000000000000000000013bn;
 const MASK = (1n << 128n) - 1n;
 
-/** The order of `members` does not matter. */
+/**
+ * Hashes a cluster's name and initial members into its id. The order of `members` does not matter.
+ */
 export function deriveClusterId(
   clusterName: string,
   members: readonly { readonly id: NodeId; readonly address: Address }[],

@@ -25,7 +25,10 @@ export type KindDecision =
   | { readonly action: "start"; readonly record: MachineKind | undefined }
   | { readonly action: "refuse"; readonly needed: MachineKind };
 
-/** Returns null if the decision depends on the data. */
+/**
+ * Decides from the recorded kind of state machine whether the node may start. Returns null if the
+ * decision depends on the data.
+ */
 export function decideKindByRecord(
   { ownKind, recordedKind, isRejoining }: KindFacts,
 ): KindDecision | null {
@@ -52,8 +55,9 @@ export function decideKindByData(
 }
 
 /**
- * A log can contain stray commands, because the key-value store and many custom state machines
- * accept any bytes. The first command and the majority must therefore agree.
+ * Infers the kind of state machine from the kinds of the commands in a log. A log can contain stray
+ * commands, because the key-value store and many custom state machines accept any bytes. The first
+ * command and the majority must therefore agree.
  */
 export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
   const [first] = kinds;
@@ -61,12 +65,18 @@ export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
   return 2 * kinds.filter((kind) => kind === first).length > kinds.length ? first : "unclear";
 }
 
-/** Older releases declare no kind, so only their format shows that they lack the SQL store. */
+/**
+ * Returns the oldest data format that supports this kind of state machine. Older releases declare
+ * no kind, so only their format shows that they lack the SQL store.
+ */
 export function minFormatForKind(kind: MachineKind | undefined): Format {
   return kind === MachineKind.sql ? SQL_STORE_FORMAT : FORMAT_MIN;
 }
 
-/** Witnesses and older releases declare no kind, and match every kind. */
+/**
+ * True if both kinds are declared, and differ. Witnesses and older releases declare no kind, and
+ * match every kind.
+ */
 export function isOtherKind(one: MachineKind | undefined, other: MachineKind | undefined): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }

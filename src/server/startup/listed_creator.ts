@@ -15,8 +15,8 @@ import { type StartupDecision, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts } from "./startup_facts.ts";
 
 /**
- * The caller must have checked that no cluster is running and that there is no other reason to
- * wait.
+ * Decides whether this empty node creates the cluster, or waits for another node. The caller must
+ * have checked that no cluster is running and that there is no other reason to wait.
  */
 export function chooseClusterCreator(
   facts: EmptyNodeFacts,

@@ -55,7 +55,10 @@ export function withOptionNames({ message, fix }: StartupAdvice): StartupAdvice 
   return { message: adapt(message), fix: fix.map(adapt) };
 }
 
-/** Exported because a node started through the library also reports this reason. */
+/**
+ * Returns the advice for a node that finds several running clusters. Exported because a node
+ * started through the library also reports this reason.
+ */
 export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAdvice {
   const seen = clusters.map(({ clusterId, address }) => `${clusterId} at ${address}`);
   return advice(

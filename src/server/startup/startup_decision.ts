@@ -85,6 +85,7 @@ export type StartupDecision =
   | { readonly action: "wait"; readonly reason: StartupReason }
   | { readonly action: "refuse"; readonly reason: StartupReason };
 
+/** Returns the decision to wait. It does not wait itself. */
 export function wait(reason: StartupReason): StartupDecision {
   return { action: "wait", reason };
 }

@@ -145,11 +145,15 @@ export function emptyBootstrapState(instanceId: BootstrapState["instanceId"]): B
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
 
+/** True if the node is a restore drill, which starts from the backups of another cluster. */
 export function isDrill(backups: BackupFacts | null): boolean {
   return backups?.restoreFrom !== undefined;
 }
 
-/** A drill ignores the members of the original cluster, and therefore never probes them. */
+/**
+ * Returns the clusters that are recorded at the backup destination, or none in a drill. A drill
+ * ignores the members of the original cluster, and therefore never probes them.
+ */
 export function recordedClusters(backups: BackupFacts | null): readonly RecordedCluster[] {
   return backups?.listing.kind === "listed" && !isDrill(backups) ? backups.listing.clusters : [];
 }

@@ -39,7 +39,10 @@ export interface TokenClaims extends Caller {
   readonly expiresAtMs: number;
 }
 
-/** Returns null if the key, which is in PKCS #8 PEM format, is not on the curve P-256. */
+/**
+ * Returns a JSON Web Token with the claims, signed with the key. Returns null if the key, which is
+ * in PKCS #8 PEM format, is not on the curve P-256.
+ */
 export async function signToken(claims: TokenClaims, privateKey: string): Promise<string | null> {
   const { id: jti, name: sub, cluster: aud, role, expiresAtMs } = claims;
   const key = await importPKCS8(privateKey, ALGORITHM).catch(() => null);

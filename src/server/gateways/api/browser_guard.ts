@@ -24,7 +24,10 @@ export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transfo
 
 const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
-/** Returns null unless a web page may have sent the request. `knownHosts` is called only if the request uses a host name. If it is null, any name is accepted. */
+/**
+ * Returns the problem with which to reject a request that a web page may have sent, or else null.
+ * `knownHosts` is called only if the request uses a host name. If it is null, any name is accepted.
+ */
 export function browserRequestProblem(
   exchange: Pick<HttpExchange, "header" | "client" | "path">,
   knownHosts: (() => readonly string[]) | null,

@@ -219,7 +219,7 @@ function failureProblem({ error, isTimeout, applied, attempts }: RequestFailure)
   });
 }
 
-/** No client receives this error. */
+/** Returns the problem that ends a call whose connection was closed. No client receives it. */
 export function closedProblem(): Problem {
   return new Problem("shutdown", "The connection was closed");
 }

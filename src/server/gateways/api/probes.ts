@@ -40,11 +40,15 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map([
   }],
 ]);
 
-/** The health document names the members, so a client that the API would reject does not get it. */
+/**
+ * Replaces a JSON body with an empty object. The health document names the members, so a client
+ * that the API would reject does not get it.
+ */
 export function withoutDetails(page: HttpResponse): HttpResponse {
   return page.contentType === JSON_TYPE ? { ...page, body: "{}\n" } : page;
 }
 
+/** Responds to a probe with `page`, or with an error unless the method is GET or HEAD. */
 export function serveProbe(exchange: Http1Exchange, page: HttpResponse): void {
   const { method, path } = exchange;
   const isAllowed = method === "GET" || method === "HEAD";

@@ -129,7 +129,7 @@ export function invalidRequest(detail: string, ...fix: string[]): Problem {
   return new Problem("invalid_request", detail, { fix });
 }
 
-/** The client presented no credential, or an invalid token. */
+/** Returns a problem with status 401, for a client with no credential or an invalid token. */
 export function unauthenticated(detail: string, ...fix: string[]): Problem {
   return new Problem("denied", detail, { status: 401, fix });
 }

@@ -71,7 +71,10 @@ export function matchesRevision(tags: string, revision: Index): boolean {
   return tags === "*" || etagRevisions(tags).includes(revision);
 }
 
-/** The header may be quoted, because the IETF draft defines it as a structured string. */
+/**
+ * Converts an `Idempotency-Key` header to a request id. The header may be quoted, because the IETF
+ * draft defines it as a structured string.
+ */
 export function parseIdempotencyKey(idempotencyKey: string): Uint8Array {
   return requestIdFromText(/^"(.+)"$/.exec(idempotencyKey)?.[1] ?? idempotencyKey);
 }

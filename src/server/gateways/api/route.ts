@@ -106,7 +106,7 @@ export const WRITE_PROBLEMS: readonly ProblemCode[] = [
   "no_space",
 ];
 
-/** Infers the handler's types from the schemas. */
+/** Declares a route. It exists so that the compiler infers the handler's types from the schemas. */
 export function route<Parameters extends Fields, Headers extends Fields>(
   declaration: Route<Parameters, Headers>,
 ): Route {

@@ -73,7 +73,7 @@ for (const one of ROUTES) {
   BY_PATH.set(path, [...BY_PATH.get(path) ?? [], one]);
 }
 
-/** Never rejects. */
+/** Routes one request of the HTTP API, and sends the response or the error. It never rejects. */
 export async function handleRequest(
   exchange: Http1Exchange,
   context: RouterContext,

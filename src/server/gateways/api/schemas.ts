@@ -24,6 +24,7 @@ function stringMatching(pattern: RegExp, error: string) {
   return z.string({ error }).check(z.regex(pattern, { error }));
 }
 
+/** Returns the schema of a duration with a unit, such as `30s`. */
 export const duration = (): z.ZodMiniString<string> =>
   stringMatching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
 

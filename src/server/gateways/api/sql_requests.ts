@@ -66,12 +66,18 @@ export function sqlRoutesOf(machine: object | undefined): SqlRoutes | null {
   return (machine as { [SQL_ROUTES]?: SqlRoutes } | undefined)?.[SQL_ROUTES] ?? null;
 }
 
-/** Makes all requests of one node share a ticket. */
+/**
+ * Wraps the routes so that every call has this origin. All requests of one node then share a
+ * ticket.
+ */
 export function withOrigin(routes: SqlRoutes, origin: CallOrigin): SqlRoutes {
   return (request, { call }) => routes(request, { call, origin });
 }
 
-/** On a SQL node, this includes unknown paths, so that libSQL clients can read the error. */
+/**
+ * True if the request is for the SQL API. On a SQL node, this includes all paths outside `/v1/`, so
+ * that libSQL clients can read the error for an unknown path.
+ */
 export function isSqlRequest({ path }: HttpExchange, routes: SqlRoutes | null): boolean {
   return !path.startsWith("/v1/") && (routes !== null || SQL_PATH.test(path));
 }
@@ -80,12 +86,15 @@ export function sqlResponse(status: number, body: string | Uint8Array): SqlRespo
   return { status, contentType: JSON_TYPE, body };
 }
 
-/** The Go driver shows only the field `error`. */
+/** Returns the JSON body of a SQL error. The Go driver shows only the field `error`. */
 export function sqlErrorBody(code: string, message: string): string {
   return JSON.stringify({ code, message, error: `${code}: ${message}` });
 }
 
-/** The advice is part of the message, because the clients show no other field. */
+/**
+ * Converts a problem to an error response for libSQL clients. The advice is part of the message,
+ * because the clients show no other field.
+ */
 export function sqlErrorResponse({ status, message, options }: Problem): HttpResponse {
   const { fix = [] } = options;
   const text = fix.length === 0 ? message : `${message}: ${fix.join("; ")}`;

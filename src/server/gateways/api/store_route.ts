@@ -31,6 +31,7 @@ type StoreRoute<Parameters extends Fields, Headers extends Fields> =
     ): Promise<Reply | null>;
   };
 
+/** Declares a route of the key-value store, whose handler also receives a key-value client. */
 export function storeRoute<Parameters extends Fields, Headers extends Fields>(
   declaration: StoreRoute<Parameters, Headers>,
 ): Route {

@@ -65,6 +65,7 @@ export class WatchPosition {
   }
 }
 
+/** Formats one server-sent event. */
 export function eventText(
   type: string,
   { id, data }: { readonly id?: string; readonly data: string },

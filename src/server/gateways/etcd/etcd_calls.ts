@@ -206,13 +206,14 @@ export interface CallContext {
   readonly stopping: ShutdownSignal;
 }
 
-/** This function and `stream` exist so that the compiler infers the request and response types. */
+/** Declares a unary call. It exists so that the compiler infers the request and response types. */
 export function unary<Request, Response>(
   call: UnaryCall<Request, Response>,
 ): UnaryCall<Request, Response> {
   return call;
 }
 
+/** Declares a streaming call, so that the compiler infers the request and response types. */
 export function stream<Request, Response>(
   call: StreamCall<Request, Response>,
 ): StreamCall<Request, Response> {

@@ -25,8 +25,9 @@ export function callerOf(certificate: PeerCertificate | null | undefined): Calle
 }
 
 /**
- * A node's certificate is a server certificate with the common name `node-ID`. Another name also
- * qualifies if the certificate is valid for a member's address and has no role.
+ * True if the certificate belongs to a node. A node's certificate is a server certificate with the
+ * common name `node-ID`. Another name also qualifies if the certificate is valid for a member's
+ * address and has no role.
  */
 export function isNodeCertificate(
   certificate: PeerCertificate | null | undefined,

@@ -35,7 +35,9 @@ interface EmbeddingOptions {
   readonly network?: Network;
 }
 
-/** The caller must close the client. */
+/**
+ * Returns a client that connects to a node in the same process. The caller must close the client.
+ */
 export function createEmbeddedClient(
   runtime: Runtime,
   node: EmbeddingNode,

@@ -13,6 +13,11 @@ interface Attempts {
   forward(signal: AbortSignal | undefined): Promise<Uint8Array>;
 }
 
+/**
+ * Runs a read locally, and forwards it if the local attempt gives no reply. The local attempt can
+ * also start the forwarding early. The first reply is then used, and the other attempt is
+ * cancelled.
+ */
 export function readOrForward(
   { readLocally, forward }: Attempts,
   signal: AbortSignal | undefined,

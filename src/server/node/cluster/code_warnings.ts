@@ -37,7 +37,10 @@ function versionFingerprint(version = ""): Code | undefined {
   return `version ${sum} ${version.slice(0, CODE_NAME_LENGTH_MAX)}`;
 }
 
-/** Fingerprints are comparable only if the same method computed them. */
+/**
+ * True if two fingerprints prove that the code differs. Fingerprints are comparable only if the
+ * same method computed them.
+ */
 export function codeDiffers(one: Code, other: Code): boolean {
   const [method, sum] = one.split(" ");
   const [otherMethod, otherSum] = other.split(" ");

@@ -141,7 +141,10 @@ function refuseFormerCluster(hello: Hello, policy: HelloPolicy): HelloVerdict {
   );
 }
 
-/** Call this only for an accepted hello. */
+/**
+ * Returns the newest protocol version that both sides support. Call this only for an accepted
+ * hello.
+ */
 export function commonProtocol(hello: Hello): number {
   return Math.min(hello.protocolMax, PROTOCOL_VERSION_MAX);
 }
@@ -193,8 +196,8 @@ function checkMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
 }
 
 /**
- * Returns null unless the node's release is too old for the cluster's format or state machine
- * version.
+ * Returns an error message if the node's release is too old for the cluster's format or state
+ * machine version, and else null.
  */
 export function outdatedReleaseMessage(
   program: Pick<Hello, "nodeId" | "formatMax" | "machineVersions">,

@@ -20,7 +20,10 @@ export function ignoredFormatHoldAdvice(format: Format): Advice {
   };
 }
 
-/** `newest` is null if the state machine declares no versions. */
+/**
+ * Returns the warning that `--hold-version` has no effect. `newest` is null if the state machine
+ * declares no versions.
+ */
 export function ignoredVersionHoldAdvice(newest: MachineVersion | null): Advice {
   const why = newest === null
     ? "the state machine declares no versions; for an upgrade of raft itself, use --hold-format"

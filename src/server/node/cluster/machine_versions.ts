@@ -28,7 +28,10 @@ import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 type Deps = Dependencies<"options" | "storage">;
 
-/** Returns null on a witness, or if no member is known to declare versions. */
+/**
+ * Returns the state machine versions for the node's status. Returns null on a witness, or if no
+ * member is known to declare versions.
+ */
 export function machineStatus(deps: Deps, driver: DriverLoop): MachineStatus | null {
   if (driver.consensus.isWitness) return null;
   const { isVersioned, version, versions } = driver.gate.activeVersion;

@@ -30,7 +30,10 @@ import type { Dependencies } from "../dependencies.ts";
 
 type Deps = Dependencies<"runtime" | "options" | "directory" | "port" | "ownAddress">;
 
-/** The member counts as down if this node itself now responds at the member's address. */
+/**
+ * Describes the member with which a node conflicts. The member counts as down if this node itself
+ * now responds at the member's address.
+ */
 export async function conflictingMemberOf(
   deps: Deps,
   { id, address, reachable }: StatusMember,
@@ -40,6 +43,7 @@ export async function conflictingMemberOf(
   return { id, address, isUp: reply?.instanceId !== deps.directory.identity.instanceId };
 }
 
+/** Returns the settings to suggest for starting node `id` here with an empty data directory. */
 export async function emptyStartSettings(
   deps: Deps,
   { id, clusterName }: Pick<EmptyStartSettings, "id" | "clusterName">,

@@ -66,7 +66,10 @@ export interface ReplacementPlan {
 
 const NOTHING: ReplacementPlan = { step: null, waitReason: null };
 
-/** Replacing or adding a voter has priority over removing a witness or a learner. */
+/**
+ * Plans the next membership change of automatic replacement. Replacing or adding a voter has
+ * priority over removing a witness or a learner.
+ */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   const unreachable = unreachableServers(facts);
   const plan = unreachable.length === 0 ? planPromotion(facts) : planVoterSwap(facts, unreachable);

@@ -11,7 +11,9 @@ import type { DataDirectory } from "../../../core/storage/directory/data_directo
 import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
-/** Call this before the data directory is created. */
+/**
+ * Throws if an option cannot be used on a witness. Call this before the data directory is created.
+ */
 export function checkWitnessOptions({ formation, etcd, api, holdVersion }: NodeOptions): void {
   if (holdVersion === true) {
     throw new InvalidRequestError(
@@ -61,6 +63,7 @@ export function optionsFor({ path, identity }: DataDirectory, options: NodeOptio
   );
 }
 
+/** Returns the error for a request that needs the state, but was sent to the witness. */
 export function witnessHasNoState(id: NodeId): RefusedError {
   return new RefusedError(`Node ${id} is the witness, which stores no state`, [], {
     fix: ["send the request to one of the servers"],

@@ -45,6 +45,7 @@ export function obstacleText(id: NodeId, obstacle: Obstacle): string {
   return `node ${id} has a higher leader priority, but ${OBSTACLES[obstacle]}`;
 }
 
+/** Returns the note that a node with a higher leader priority takes over after a wait. */
 export function waitText(id: NodeId, remainingMs: number, attemptCount: number): string {
   const remaining = formatDuration(Math.max(1, Math.ceil(remainingMs / 1000)) * 1000);
   const why = attemptCount === 0

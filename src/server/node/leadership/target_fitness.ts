@@ -17,7 +17,10 @@ export type Unfitness =
   | "apply_behind"
   | "log_behind";
 
-/** Returns null if the server is fit, and `log_behind` only if nothing else is wrong. */
+/**
+ * Returns the reason why a server is unfit to become the leader, or null. The reason is
+ * `log_behind` only if nothing else is wrong.
+ */
 export function unfitnessOf(
   transport: TcpTransport,
   driver: DriverLoop,

@@ -29,8 +29,9 @@ export interface RaftTiming {
 }
 
 /**
- * A typed state machine from a bundled copy of an older release would apply the entries of a newer
- * format by the old rules. Its node therefore supports only the formats of that release.
+ * Returns the newest data format that the node supports. A typed state machine from a bundled copy
+ * of an older release would apply the entries of a newer format by the old rules. Its node
+ * therefore supports only the formats of that release.
  */
 export function formatMaxOf(
   { formatMax, stateMachine }: Pick<NodeOptions, "formatMax" | "stateMachine">,
@@ -72,8 +73,9 @@ export function timingOf(options: NodeOptions): RaftTiming {
 }
 
 /**
- * An idle follower acknowledges only every second heartbeat if the leader then still gets three
- * responses per election timeout.
+ * Returns the number of heartbeats for which an idle follower sends one acknowledgement. An idle
+ * follower acknowledges only every second heartbeat if the leader then still gets three responses
+ * per election timeout.
  */
 export function heartbeatsPerAckOf({ heartbeatMs, electionTimeoutMs }: RaftTiming): number {
   return electionTimeoutMs >= 6 * heartbeatMs ? 2 : 1;

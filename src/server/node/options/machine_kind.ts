@@ -17,7 +17,10 @@ import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
 
 const kinds = new WeakMap<StateMachine, MachineKind>();
 
-/** A wrapper of the key-value store is recognized by the snapshot of its initial state. */
+/**
+ * Returns whether a state machine is the key-value store, the SQL store or a custom one. A wrapper
+ * of the key-value store is recognized by the snapshot of its initial state.
+ */
 export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
   const declared = storeKindOf(machine);
   if (declared === "keyValue" || declared === "sql") return MachineKind[declared];
@@ -28,7 +31,10 @@ export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
   return kind;
 }
 
-/** `head` is the start of the state machine's own bytes, and includes the first frame if any. */
+/**
+ * Returns the kind of state machine that wrote a snapshot. `head` is the start of the state
+ * machine's own bytes, and includes the first frame if any.
+ */
 export function kindOfSnapshot(head: Uint8Array): MachineKind {
   if (hasSqlMagic(head)) return MachineKind.sql;
   return startsWithFrame(head, KEY_VALUE_FORMAT) ? MachineKind.keyValue : MachineKind.custom;

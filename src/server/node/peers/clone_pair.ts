@@ -41,7 +41,10 @@ export interface Observation {
 /** The limit on the processes, and on the pairs, that are stored for one member. */
 const REMEMBERED_MAX = 16;
 
-/** The proposal may become final, so the log states must be recent. */
+/**
+ * Chooses which of two processes with the same identity survives. The proposal may become final, so
+ * the log states must be recent.
+ */
 export function proposePair(
   first: SeenProcess,
   second: SeenProcess,

@@ -14,8 +14,9 @@ export const RANKS = ["client", "forwarder", "operator", "peer"] as const;
 export type Rank = typeof RANKS[number];
 
 /**
- * With TLS, the certificate must support what the handshake claims. An operator's certificate alone
- * is not enough, because applications use such certificates too.
+ * Returns the rank of a connection: `peer`, `forwarder`, `operator` or `client`. With TLS, the
+ * certificate must support what the handshake claims. An operator's certificate alone is not
+ * enough, because applications use such certificates too.
  *
  * @param rankMax The highest rank that the certificate supports: `peer` for a node's certificate
  *   or a plaintext connection.

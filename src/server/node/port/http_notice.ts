@@ -7,7 +7,10 @@ import { NOT_AN_HTTP_PORT } from "./port_advice.ts";
 
 const METHOD = /^(?:GET|PUT|POST|HEAD|DELETE|PATCH|OPTIONS) /;
 
-/** Returns null unless `first`, the first chunk of a connection, starts an HTTP request. */
+/**
+ * Returns an HTTP response that explains that this port does not serve HTTP. Returns null unless
+ * `first`, the first chunk of a connection, starts an HTTP request.
+ */
 export function httpNoticeFor(first: Uint8Array): Uint8Array | null {
   const start = String.fromCharCode(...first.subarray(0, 8));
   if (!METHOD.test(start)) return null;

@@ -29,6 +29,10 @@ function describeMismatches(mismatches: readonly string[]): string {
   return `The stored state differs from the initial state: ${shown.join("; ")}. ${MISMATCH_FIX}`;
 }
 
+/**
+ * Logs a warning if fields of a typed state are missing or mismatched. Returns the source of a
+ * status note on the missing fields.
+ */
 export function watchMissingFields(
   { logger, afterApplied }: Dependencies<"logger" | "afterApplied">,
   edits: MachineEdits | undefined,

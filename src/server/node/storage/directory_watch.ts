@@ -16,6 +16,9 @@ const CHECK_MS = 1_000;
 
 type Deps = Dependencies<"clock" | "directory"> & { readonly stopped: Promise<unknown> };
 
+/**
+ * Checks periodically that the data directory is still in place, and reports changes to the driver.
+ */
 export function watchDirectory({ clock, directory, stopped }: Deps, driver: DriverLoop): void {
   const watcher = directory.watchPlace((loss) => driver.directoryChanged(loss));
   let hasStopped = false;

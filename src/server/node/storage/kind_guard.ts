@@ -38,7 +38,10 @@ import {
 import type { NodeOptions } from "../options/node_options.ts";
 import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
 
-/** Call this before the log is opened. Returns false if {@linkcode checkDataKind} must decide. */
+/**
+ * Throws if the directory's record shows that it needs another kind of state machine. Call this
+ * before the log is opened. Returns false if {@linkcode checkDataKind} must decide.
+ */
 export function checkRecordedKind(directory: DataDirectory, options: NodeOptions): boolean {
   const facts = machineKindFacts(directory, options);
   const decision = decideKindByRecord(facts);
@@ -48,7 +51,10 @@ export function checkRecordedKind(directory: DataDirectory, options: NodeOptions
   return decision !== null;
 }
 
-/** Also updates the recorded kind. */
+/**
+ * Throws if the log or the snapshot needs another kind of state machine. Otherwise updates the
+ * recorded kind.
+ */
 export async function checkDataKind(storage: RaftStorage, options: NodeOptions): Promise<void> {
   const { directory, log, snapshots } = storage;
   const facts = machineKindFacts(directory, options);

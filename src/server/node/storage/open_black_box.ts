@@ -13,7 +13,7 @@ import type { Dependencies } from "../dependencies.ts";
 
 type Deps = Dependencies<"clock" | "logger" | "options" | "directory">;
 
-/** Returns null if recording is disabled. */
+/** Opens the flight recorder. Returns null if recording is disabled. */
 export async function openBlackBox(deps: Deps): Promise<BlackBox | null> {
   const { blackBoxBytes: bytesMax = BLACK_BOX_BYTES_DEFAULT, savesBlackBox } = deps.options;
   if (bytesMax === 0) return null;

@@ -146,7 +146,10 @@ interface CloseOptions {
   readonly customLog: Pick<Consensus, "durableIndex" | "termAt"> | null;
 }
 
-/** Returns the first error, or null. */
+/**
+ * Closes the port, the stores and the directory, even if a step fails. Returns the first error, or
+ * null.
+ */
 export async function closeStorage(
   { log, hardState, snapshots, directory }: RaftStorage,
   { files, port, customLog }: CloseOptions,

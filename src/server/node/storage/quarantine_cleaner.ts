@@ -26,6 +26,9 @@ type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
   & Dependencies<"signal" | "driver">;
 
+/**
+ * Deletes quarantined data when disk space is low. It runs until none is left or the node stops.
+ */
 export async function cleanQuarantine(deps: Deps, keptFolders: KeptFolders): Promise<void> {
   const { clock, directory, logger, runtime, signal, timing } = deps;
   // Files are quarantined only while the node is not running, so no new ones can appear.

@@ -25,11 +25,15 @@ import type { NodeId } from "../../../base/types.ts";
 import type { RaftTiming } from "../options/derived_options.ts";
 import type { IdentityWriter } from "../cluster/identity_writer.ts";
 
+/** Returns how long a follower promises the leader not to vote, or 0 without lease reads. */
 export function promiseMsOf({ leaseReads, electionTimeoutMs }: RaftTiming): number {
   return !leaseReads ? 0 : Math.min(PROMISE_MS_MAX, Math.floor(electionTimeoutMs));
 }
 
-/** Must complete before the node responds to a leader. */
+/**
+ * Stores this run's promise duration if it is longer than the stored one. This must complete before
+ * the node responds to a leader.
+ */
 export async function savePromiseDuration(
   directory: Pick<DataDirectory, "identity" | "saveIdentity">,
   timing: RaftTiming,

@@ -32,6 +32,7 @@ const STALLED: WriteFault = {
   reason: `a test write has not completed within ${WITNESS_PROBE_STALL_MS / 1000} s`,
 };
 
+/** Tests periodically that the witness can write to its disk, and reports each result. */
 export function watchWitnessDisk(
   { clock, directory, signal, report }: WitnessDiskWatchOptions,
 ): void {

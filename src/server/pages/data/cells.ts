@@ -9,7 +9,10 @@ import { shownValue } from "../keys/key_names.ts";
 export const PAGE_ROWS = 100;
 export const CELL_BYTES = 4096;
 
-/** Null gives an empty cell. Text is escaped for display, and truncated after `bytesMax` bytes. */
+/**
+ * Converts a value to a table cell. Null gives an empty cell. Text is escaped for display, and
+ * truncated after `bytesMax` bytes.
+ */
 export function textCell(value: string | number | null, bytesMax = CELL_BYTES): LiveCell {
   if (typeof value === "number") return { type: "number", text: String(value) };
   const { text, bytes, isTruncated } = shownValue(new TextEncoder().encode(value ?? ""), bytesMax);

@@ -69,6 +69,7 @@ async function sendRequest<Result>(send: Send, request: object): Promise<Result>
   return response.result;
 }
 
+/** Runs a SQL query, and returns its rows. */
 export async function select(send: Send, sql: string): Promise<Value[][]> {
   return (await sendRequest<{ rows: Value[][] }>(send, { type: "execute", stmt: { sql } })).rows;
 }
@@ -83,6 +84,7 @@ export async function listTables(send: Send): Promise<LiveTables> {
   return { tables, more: rows.length > TABLES_MAX };
 }
 
+/** Runs the query `text`, and returns the page after `skip` rows. Rejects any other statement. */
 export async function readRows(send: Send, text: string, skip: number): Promise<LiveRows> {
   // `describe` prepares the statement without running it. It fails unless the text is one complete
   // statement, so the text cannot break out of the parentheses in `pageQuery`.

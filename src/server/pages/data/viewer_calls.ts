@@ -31,7 +31,10 @@ interface ViewerCall {
 export const LEADER_WAIT_MS = 5_000;
 const RETRY_MS = 100;
 
-/** The call must not write, because it is repeated after a lost reply. */
+/**
+ * Sends a call with the credentials of a page's viewer, and tries each credential until one is
+ * allowed. The call must not write, because it is repeated after a lost reply.
+ */
 export async function callAsViewer(node: CallingNode, call: ViewerCall): Promise<Uint8Array> {
   const { callers, signal, follower } = call;
   const [caller, ...otherCallers] = callers;

@@ -47,7 +47,10 @@ export async function authenticateViewer(request: PageRequest, guard: PageGuard)
   return { callers, hasToken, refusal };
 }
 
-/** For SQL and typed state, the token counts only if the node's options allow it. */
+/**
+ * Identifies the viewer of SQL data or typed state. The token counts only if the node's options
+ * allow it.
+ */
 export async function authenticateDataViewer(
   request: PageRequest,
   guard: PageGuard,
@@ -62,7 +65,10 @@ export async function authenticateDataViewer(
   };
 }
 
-/** An error text can quote any data, so access rules restrict it to operators. */
+/**
+ * True if the viewer may see error texts. An error text can quote any data, so access rules
+ * restrict it to operators.
+ */
 export async function maySeeErrorTexts(
   request: PageRequest,
   guard: PageGuard,
@@ -77,7 +83,10 @@ function certificateProblem({ certificate, hostProblem }: PageRequest): string |
   return certificate && "reason" in certificate ? certificate.reason : hostProblem;
 }
 
-/** Every rule allows reading, whatever the role of the caller. */
+/**
+ * Returns the key prefixes that the viewer may read. Every rule allows reading, whatever the role
+ * of the caller.
+ */
 export async function readablePrefixes(
   { callers }: Viewer,
   readRules: () => Promise<readonly KvAccessRule[]>,
@@ -90,7 +99,10 @@ export async function readablePrefixes(
   return [...own].map(({ prefix }) => prefix);
 }
 
-/** The changes cover the whole store, so the viewer must be allowed to read every key. */
+/**
+ * True if the viewer may see the store's changes. The changes cover the whole store, so the viewer
+ * must be allowed to read every key.
+ */
 export async function maySeeChanges(
   viewer: Viewer,
   readRules: () => Promise<readonly KvAccessRule[]>,

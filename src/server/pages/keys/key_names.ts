@@ -35,6 +35,7 @@ function hexEscape(character: string): string {
     .join("");
 }
 
+/** Formats a key as printable text with `\xNN` escapes, which `parseKeyText` reverses. */
 export function keyText(key: Uint8Array): string {
   return escapeBytes(key).replace(ESCAPED_IN_KEYS, (one) => one === "\\" ? "\\\\" : hexEscape(one));
 }
@@ -61,6 +62,7 @@ function truncateUtf8(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return bytes.subarray(0, end);
 }
 
+/** Escapes a value for display, and truncates it after `bytesMax` bytes. */
 export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
   const head = truncateUtf8(value, bytesMax);
   return {

@@ -27,6 +27,7 @@ const HISTORY_REVISIONS = 20;
 const VALUE_BYTES = 64 * 1024;
 const HISTORY_VALUE_BYTES = 2 * 1024;
 
+/** Lists one page of the keys and prefixes directly below `prefix`, like a directory. */
 export async function listKeyLevel(
   { store, names, options }: KeyReader,
   { prefix, after }: Readonly<Record<"prefix" | "after", Uint8Array>>,
@@ -45,7 +46,7 @@ export async function listKeyLevel(
   };
 }
 
-/** `before` is null for the newest page of the history. */
+/** Reads a key and one page of its history. `before` is null for the newest page of the history. */
 export async function readKey(
   reader: KeyReader,
   { key, before }: { readonly key: Uint8Array; readonly before: Index | null },

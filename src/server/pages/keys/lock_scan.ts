@@ -46,6 +46,7 @@ interface LockQueueSummary {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** Finds the locks and jobs below a prefix. It stops early at a count limit or a deadline. */
 export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promise<LiveLocks> {
   const queues = new Map<string, LockQueueSummary>();
   const jobNames: string[] = [];

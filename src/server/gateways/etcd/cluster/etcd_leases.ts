@@ -35,7 +35,11 @@ export async function grantLease(
   throw etcdError("leaseExists");
 }
 
-/** @throws {EtcdError} If there is no such lease. */
+/**
+ * Converts an etcd lease id to the store's id of that lease.
+ *
+ * @throws {EtcdError} If there is no such lease.
+ */
 export async function toStoreLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
   const { leaseIds } = client.node;
   const known = leaseIds.ours(etcdId);
@@ -50,8 +54,8 @@ export async function toStoreLeaseId(client: EtcdClient, etcdId: bigint): Promis
 }
 
 /**
- * Returns `NO_SUCH_LEASE` if the lease does not exist. In a transaction, a missing lease is an
- * error only if its operation is executed.
+ * Like `toStoreLeaseId`, but returns `NO_SUCH_LEASE` if the lease does not exist. In a transaction,
+ * a missing lease is an error only if its operation is executed.
  */
 export async function toStoreLeaseIdInTxn(client: EtcdClient, etcdId: bigint): Promise<Index> {
   try {

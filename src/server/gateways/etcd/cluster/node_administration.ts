@@ -66,6 +66,7 @@ export class NodeAdministration {
   }
 }
 
+/** Returns the client's `administration`, and asserts that it has one. */
 export function requireAdministration(
   { administration }: { readonly administration?: NodeAdministration | undefined },
 ): NodeAdministration {

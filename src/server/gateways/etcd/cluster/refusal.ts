@@ -61,7 +61,11 @@ export function invalidError(message: string): EtcdError {
   return new EtcdError(GRPC_STATUS.invalidArgument, `etcdserver: ${message}`);
 }
 
-/** @throws {EtcdError} If the result reports a failure, or has an unexpected type. */
+/**
+ * Returns the result, narrowed to the expected type.
+ *
+ * @throws {EtcdError} If the result reports a failure, or has an unexpected type.
+ */
 export function expectResult<Type extends ValidResult["type"]>(
   result: ValidResult,
   type: Type,

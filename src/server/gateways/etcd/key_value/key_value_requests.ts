@@ -58,8 +58,8 @@ const ONE_KEY = new Uint8Array(0);
 const WITHOUT_END = new Uint8Array(1);
 
 /**
- * The query always counts all matching keys, because etcd reports the total regardless of the
- * limit.
+ * Converts etcd's range request to a query of the store. The query always counts all matching keys,
+ * because etcd reports the total regardless of the limit.
  */
 export function toKvRange(request: RangeRequest): KvRange {
   const { key, rangeEnd, sortOrder, sortTarget, maxModRevision, maxCreateRevision } = request;
@@ -207,7 +207,8 @@ export function deleteResponse(
 }
 
 /**
- * The header of each operation contains only a revision, and that of a nested transaction is empty.
+ * Converts the result of a transaction to etcd's response. The header of each operation contains
+ * only a revision, and that of a nested transaction is empty.
  */
 export function transactionResponse(
   { succeeded, results }: KvTransactionResult,

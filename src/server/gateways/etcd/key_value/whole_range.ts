@@ -146,7 +146,11 @@ export interface RangeProgress {
   readonly keyCount: number;
 }
 
-/** @throws {EtcdError} If the revision has been compacted. */
+/**
+ * Reads the page of a range that follows `lastEntry`.
+ *
+ * @throws {EtcdError} If the revision has been compacted.
+ */
 export async function nextPage(
   client: EtcdClient,
   { range, lastEntry, keyCount }: RangeProgress,

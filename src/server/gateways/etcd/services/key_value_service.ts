@@ -189,6 +189,7 @@ async function slowPathRange(
   return rangeResponse(result, client.responseHeader(result.revision), client.node.leaseIds);
 }
 
+/** Reads the first page of a range. */
 export async function firstPage(
   client: EtcdClient,
   { wanted, isSerializable }: { readonly wanted: KvRange; readonly isSerializable: boolean },

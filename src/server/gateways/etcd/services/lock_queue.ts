@@ -67,7 +67,10 @@ function firstEntry(result: KvOperationResult | undefined): KvEntry | undefined 
   return result?.type === "range" ? result.entries[0] : undefined;
 }
 
-/** A `createRevision` of 0 means that the key must not exist. */
+/**
+ * Returns a transaction that runs `then` if the key has this create revision, and else `otherwise`.
+ * A `createRevision` of 0 means that the key must not exist.
+ */
 export function ifCreateRevision(
   key: Uint8Array,
   createRevision: Index,
@@ -83,6 +86,7 @@ export function ifCreateRevision(
   return { type: "transaction", compares: [isSame], then: [then], else: otherwise };
 }
 
+/** Returns the operation that puts a key with a lease. It does not run the operation. */
 export function putEntry(key: Uint8Array, value: Uint8Array, leaseId: Index): KvPutOperation {
   const lifetime = { type: "lease", leaseId } as const;
   const isPlain = { returnPrevious: false, keepValue: false, keepLease: false };

@@ -8,6 +8,7 @@ import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
+/** Declares a unary call that always fails, because the etcd feature is not supported. */
 export function unsupported(what: EtcdUnsupported, ...json: readonly string[]): UnaryCall {
   const handle = (): Promise<never> => Promise.reject(stubError(what));
   return unary({ request: Empty, response: Empty, json, handle }) as UnaryCall;

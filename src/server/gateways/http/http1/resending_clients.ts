@@ -21,6 +21,7 @@ const FIRST_PROTECTED_DENO: Version = [2, 9, 6];
 /** Each node has one logger, which its ports share. */
 const warnedLoggers = new WeakSet<Logger>();
 
+/** True if the client is a version of Bun or Deno that may resend a POST request by itself. */
 export function resendsPosts(userAgent: string = ""): boolean {
   const runtime = parseRuntime(userAgent);
   if (runtime === null) return false;
@@ -28,7 +29,10 @@ export function resendsPosts(userAgent: string = ""): boolean {
   return !isBefore(runtime.version, FIRST_RESENDING_DENO);
 }
 
-/** Call this for a request that no idempotency key protects. Each node warns only once. */
+/**
+ * Warns if a POST request comes from a version of Deno that can cause a write to be applied twice.
+ * Call this for a request that no idempotency key protects. Each node warns only once.
+ */
 export function warnIfUnprotected(exchange: HttpExchange, logger: Logger): void {
   if (exchange.method !== "POST") return;
   const runtime = parseRuntime(exchange.header("user-agent") ?? "");

@@ -75,6 +75,7 @@ function equalsByteRange(
   return true;
 }
 
+/** True if the fields are valid as HTTP/2 trailers, which have no pseudo-headers. */
 export function areTrailers({ fields }: HeaderList): boolean {
   return fields.every(({ name, isValid }) => isValid && !name.startsWith(":"));
 }
