@@ -86,7 +86,10 @@ export function shellPath(path: string): string {
   return shellWord(toBytes(path.startsWith("-") ? `./${path}` : path));
 }
 
-/** Throws if the key is empty or too long, because every node would reject it. */
+/**
+ * Converts an argument to the bytes of a key. Throws if the key is empty or too long, because every
+ * node would reject it.
+ */
 export function keyBytes(text: string): Uint8Array {
   if (text === "") {
     throw new UsageError("Cannot use an empty key", {
@@ -96,6 +99,7 @@ export function keyBytes(text: string): Uint8Array {
   return checkSize("key", toBytes(text), KEY_BYTES_MAX);
 }
 
+/** Returns the value, and throws if it is too large for the store. */
 export function checkValue(value: Uint8Array): Uint8Array {
   return checkSize("value", value, VALUE_BYTES_MAX);
 }

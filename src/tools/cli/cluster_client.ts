@@ -64,7 +64,7 @@ export class ConnectedCluster extends RaftClient implements Cluster {
   }
 }
 
-/** The client connects lazily, on the first request. */
+/** Returns a client of the cluster, which connects lazily, on the first request. */
 export async function connectCluster(options: ConnectOptions): Promise<ConnectedCluster> {
   const { runtime: dialing, tls, ...where } = options;
   // The client's public type asks for a file system, but the client uses it only for TLS.

@@ -50,8 +50,9 @@ export function writeOptions(
 }
 
 /**
- * The default timeout applies to each page, because the result can be of any size. A timeout that
- * the user has set applies to the whole command.
+ * Returns the options for reading one page of a result. The default timeout applies to each page,
+ * because the result can be of any size. A timeout that the user has set applies to the whole
+ * command.
  */
 export function pageOptions(context: CommandContext): QueryOptions {
   const timeout = context.resolvedGlobals.find(({ field }) => field.key === "timeoutMs");
@@ -108,6 +109,7 @@ function describeCondition(condition: KvCondition): string {
   }
 }
 
+/** Rethrows a failed condition as a `CommandFailure` with advice, and any other error unchanged. */
 export function explainConditionError(
   error: unknown,
   { context, key, condition }: {
@@ -130,6 +132,7 @@ export function explainConditionError(
   });
 }
 
+/** Rethrows a missing lease as a `CommandFailure` with advice, and any other error unchanged. */
 export function explainLeaseError(error: unknown): never {
   if (!(error instanceof LeaseNotFoundError)) throw error;
   throw new CommandFailure(`lease ${error.leaseId} does not exist`, {

@@ -8,7 +8,10 @@ import type { File, Runtime } from "../../base/runtime/runtime.ts";
 import type { CommandContext } from "./command.ts";
 import { onStopSignals, signalExitCode } from "./terminal.ts";
 
-/** Removes the directory afterwards, also if a signal ends the process. */
+/**
+ * Calls `work` with a new temporary directory. Removes the directory afterwards, also if a signal
+ * ends the process.
+ */
 export async function withTemporaryDirectory<Result>(
   context: CommandContext,
   prefix: string,
@@ -29,6 +32,7 @@ export async function withTemporaryDirectory<Result>(
   }
 }
 
+/** Writes the chunks to a new file, and returns its path. */
 export async function copyTo(
   runtime: Runtime,
   path: string,

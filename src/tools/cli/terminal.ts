@@ -14,8 +14,8 @@ import type { CommandContext } from "./command.ts";
 export const LINE_END = 10;
 
 /**
- * The first SIGINT or SIGTERM calls `stop`, and a second exits the process immediately. Inside
- * `raft shell`, Ctrl-C calls `stop` with SIGINT.
+ * Installs handlers for the stop signals. The first SIGINT or SIGTERM calls `stop`, and a second
+ * exits the process immediately. Inside `raft shell`, Ctrl-C calls `stop` with SIGINT.
  *
  * @param cleanUp Called just before the immediate exit.
  * @returns A function that removes the handlers.
@@ -107,7 +107,7 @@ export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenera
   }
 }
 
-/** Lets the caller detect unreadable input before it does any work. */
+/** Reads all lines at once, so that the caller detects unreadable input before it does any work. */
 export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of readLines(chunks)) lines.push(line);

@@ -6,7 +6,10 @@
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { GlobalValues } from "./command.ts";
 
-/** Returns undefined if no TLS flag is set. Connections are then not encrypted. */
+/**
+ * Returns the TLS files that the flags name, or undefined if no TLS flag is set. Connections are
+ * then not encrypted.
+ */
 export function tlsFilesOf(
   { tlsDir, tlsCa, tlsCert, tlsKey, tlsRevoked }: Pick<
     GlobalValues,

@@ -66,7 +66,10 @@ async function readFile(context: CommandContext, path: string, command: string) 
   }
 }
 
-/** Returns the bytes unchanged: a trailing newline is neither added nor removed. */
+/**
+ * Returns the bytes of a value argument. Unless `isLiteral` is set, `-` reads standard input and
+ * `@FILE` reads a file. A trailing newline is neither added nor removed.
+ */
 export async function readValue(
   context: CommandContext,
   value: string,

@@ -37,7 +37,8 @@ export interface BuiltIncident {
 }
 
 /**
- * If `hasNames` is true, the header includes the address of each node.
+ * Merges the flight recorders of several nodes into an incident file. If `hasNames` is true, the
+ * header includes the address of each node.
  *
  * @throws {BadDataError} If all flight recorders are empty, or if one has a newer format version.
  * @throws {InvalidRequestError} If the flight recorders belong to different clusters.

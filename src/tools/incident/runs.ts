@@ -44,7 +44,10 @@ export interface MessageSendOrArrival {
   sendNumber: number;
 }
 
-/** The result changes when the clocks of the runs are aligned. */
+/**
+ * Returns the time at which a message was sent or arrived. The result changes when the clocks of
+ * the runs are aligned.
+ */
 export function messageTimeMs({ run, turnIndex }: MessageSendOrArrival): number {
   return run.timesMs[turnIndex]!;
 }
@@ -180,7 +183,10 @@ interface Section {
   readonly beginRecord: BeginRecord;
 }
 
-/** Skips any section that does not start with a `begin` record. */
+/**
+ * Splits flight recorder pages into sections. It skips any section that does not start with a
+ * `begin` record.
+ */
 export function parseSections(pages: Uint8Array): Section[] {
   return findSections(pages).sections.flatMap((found) => {
     const content = sectionRecordBytes(pages, found);
@@ -191,7 +197,10 @@ export function parseSections(pages: Uint8Array): Section[] {
   });
 }
 
-/** Sorts the tracks by node id. If a section occurs twice, the longer copy is used. */
+/**
+ * Joins the sections into runs, and returns one track of runs for each data directory. The tracks
+ * are sorted by node id. If a section occurs twice, the longer copy is used.
+ */
 export function buildTracks(sections: readonly Section[]): RecordedRun[][] {
   const sorted = [...sections].sort((a, b) =>
     a.beginRecord.nodeId - b.beginRecord.nodeId ||

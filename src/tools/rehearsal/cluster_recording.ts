@@ -57,7 +57,8 @@ interface RecordingSource extends OpenRecordingResponse {
 const FIND_MS_DEFAULT = 5_000;
 
 /**
- * `version` is the oldest state machine version that the rehearsed code supports.
+ * Downloads the longest recording that a node of the cluster offers for a rehearsal. `version` is
+ * the oldest state machine version that the rehearsed code supports.
  *
  * @throws {RaftError} If no node responds, all nodes run a release that is too old, or permission
  * is denied.

@@ -16,7 +16,8 @@ const DEPTH_MAX = 10_000;
 const NUMBER_BYTES_MAX = 1024;
 
 /**
- * JSON is compared structurally. For other formats, only the count of each byte value is compared.
+ * True if two snapshots differ only in the order of their content. JSON is compared structurally.
+ * For other formats, only the count of each byte value is compared.
  */
 export function isReordered(one: SpooledBytes, other: SpooledBytes): boolean {
   if (isJsonNumber(one) && isJsonNumber(other)) return false;

@@ -10,7 +10,10 @@ import type { Replica } from "./machine_code.ts";
 
 const HORIZON_MS = 2 * 366 * 86_400_000;
 
-/** Returns the errors of the timers that fail. `last` is the last applied entry. */
+/**
+ * Fires the pending timers, and returns the errors of those that fail. `last` is the last applied
+ * entry.
+ */
 export function firePendingTimers(
   { machine, gate }: Replica,
   last: ApplyContext,

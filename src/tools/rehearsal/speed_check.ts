@@ -28,6 +28,7 @@ interface TimedRuns {
   readonly heartbeatMs: number;
 }
 
+/** Adds a finding if the new code applies entries too slowly. */
 export function checkSpeed(findings: Findings, { runs, baselineMs, heartbeatMs }: TimedRuns): void {
   const { plan: { steps, from }, position: end } = runs[0]!;
   const sum = { ms: 0, beforeMs: 0 };

@@ -142,12 +142,14 @@ export function asSpooledBytes(bytes: Uint8Array): SpooledBytes {
   };
 }
 
-/** Yields new arrays, so that a state machine may retain or modify them. */
+/**
+ * Yields the bytes in blocks. Each is a new array, so that a state machine may retain or modify it.
+ */
 export async function* chunksOf(bytes: SpooledBytes): AsyncGenerator<Uint8Array, void> {
   for (const block of blocksOf(bytes)) yield block.slice();
 }
 
-/** Each block is valid only until the next one is read. */
+/** Yields the bytes in blocks. Each block is valid only until the next one is read. */
 export function* blocksOf(bytes: SpooledBytes): Generator<Uint8Array, void> {
   const buffer = new Uint8Array(Math.min(BLOCK_BYTES, bytes.length));
   for (let position = 0; position < bytes.length; position += BLOCK_BYTES) {

@@ -35,6 +35,7 @@ import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 import type { Spool } from "./spool.ts";
 
+/** Reads a backup file as a recording that has a snapshot and no entries. */
 export async function recordBackup(
   runtime: Runtime,
   { path, spool }: Omit<DirectorySource, "version">,

@@ -29,6 +29,7 @@ import type { CommandStep, RecordedStep, Recording } from "./recording.ts";
 /** The number of steps between two yields to the event loop. */
 const SLICE_STEPS = 1024;
 
+/** Returns the stamp of a recorded typed command, or null if the step has none. */
 export function loggedStampOf(step: RecordedStep): LoggedStamp | null {
   if (step.type !== "command") return null;
   const [stamp] = splitAnnotation(decodeUtf8OrEmpty(step.payload.subarray(COMMAND_ID_BYTES)));

@@ -23,7 +23,10 @@ const INTERNAL_ERRORS = [
   StorageError,
 ];
 
-/** Any other error from a request indicates a bug. */
+/**
+ * True for a `RaftError` that is not an internal error. Any other error from a request indicates a
+ * bug.
+ */
 export function isExpectedError(error: unknown): error is RaftError {
   return error instanceof RaftError && !INTERNAL_ERRORS.some((type) => error instanceof type);
 }

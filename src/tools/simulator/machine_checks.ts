@@ -16,7 +16,10 @@ export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
   ...["apply", "query", "takeSnapshot", "restoreSnapshot"] as const,
 ];
 
-/** Does not copy the bytes, so the state machine may still modify them. */
+/**
+ * Returns a state machine's result, and throws unless it is a `Uint8Array`. It does not copy the
+ * bytes, so the state machine may still modify them.
+ */
 export function resultBytes(name: "apply" | "query", result: unknown): Uint8Array {
   if (isBytes(result)) return plainBytes(result);
   throw new TypeError(
@@ -24,6 +27,7 @@ export function resultBytes(name: "apply" | "query", result: unknown): Uint8Arra
   );
 }
 
+/** Validates the options of a state machine test. */
 export function checkMachineTest(
   options: {
     readonly createMachine: () => StateMachine;

@@ -51,6 +51,7 @@ interface Run extends SubjectContext {
   isAgendaRunning: boolean;
 }
 
+/** Returns the subject of a simulation that checks a user's state machine. */
 export function machineSubject(
   test: MachineTest,
   onError: (error: unknown) => void,

@@ -115,7 +115,10 @@ export interface PlanOverrides {
   readonly kinds?: readonly FaultKind[];
 }
 
-/** Each part uses its own forked generator, so an override does not change the other parts. */
+/**
+ * Draws the random settings of a simulation from its seed. Each part uses its own forked generator,
+ * so an override does not change the other parts.
+ */
 export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): SimulationPlan {
   const prng = new Prng(seed).fork("plan");
   const [heartbeatMs, electionTimeoutMs] = prng.fork("timing").pick(TIMINGS);

@@ -153,6 +153,7 @@ export class SimulationStopped extends Error {
 
 const TIMELINE_LINES_MAX = 80;
 
+/** Returns the command-line flags that repeat this simulation. */
 export function replayArguments(options: SimulationOptions): string[] {
   const { seed, durationMs, nodeCount, clientCount, kinds, faults } = options;
   const args = ["--seed", String(seed), "--for", `${durationMs}ms`];
@@ -199,7 +200,7 @@ export function describePlan(plan: SimulationPlan): string[] {
   ];
 }
 
-/** The most frequent kind comes first. */
+/** Counts the faults of each kind. The most frequent kind comes first. */
 export function countKinds(faults: readonly FaultEvent[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { kind } of faults) counts[kind] = (counts[kind] ?? 0) + 1;
@@ -218,7 +219,7 @@ export function describeFailure(failure: SimulationFailure): string[] {
   ];
 }
 
-/** The last entry must be the violation. */
+/** Formats the last entries of a timeline as lines. The last entry must be the violation. */
 export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
   const skipped = Math.max(0, timeline.length - 1 - TIMELINE_LINES_MAX);
   return [
@@ -245,7 +246,7 @@ export function formatFaultNumbers(numbers: readonly number[]): string {
   return parts.length === 0 ? NONE : parts.join(",");
 }
 
-/** Returns null if the text is invalid. */
+/** Parses the output of `formatFaultNumbers`. Returns null if the text is invalid. */
 export function parseFaultNumbers(text: string): number[] | null {
   if (text === NONE) return [];
   const numbers: number[] = [];

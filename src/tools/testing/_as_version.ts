@@ -17,7 +17,8 @@ export interface MachineAsVersion extends StateMachine {
 const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
 
 /**
- * A null `given` selects the newest version. An unversioned state machine is returned unchanged.
+ * Wraps a versioned state machine so that it runs as the version `given`. A null `given` selects
+ * the newest version. An unversioned state machine is returned unchanged.
  */
 export function asVersion(
   machine: VersionAwareMachine,

@@ -56,6 +56,7 @@ export interface ContractTest {
   readonly body: (harness: RuntimeHarness, options: RuntimeContractOptions) => Promise<void>;
 }
 
+/** Pairs a test's name with its body. It does not register or run the test. */
 export function contractTest(name: string, body: ContractTest["body"]): ContractTest {
   return { name, body };
 }
@@ -206,6 +207,7 @@ export function patternBytes(length: number, start = 0): Uint8Array {
   return bytes;
 }
 
+/** Asserts that the bytes are those of `patternBytes`, counted from `start`. */
 export function assertPattern(bytes: Uint8Array, start = 0): void {
   let wanted = start % PATTERN_PERIOD;
   let index = 0;

@@ -53,7 +53,10 @@ function stampAt({ index, logTimeMs }: ApplyContext): Stamp {
   return { wallMs: WALL_START_MS + logTimeMs, isAgreed: true, seed: `${index}` };
 }
 
-/** Any other state machine is returned unchanged. */
+/**
+ * Wraps a typed state machine so that it receives dates, seeds and internal commands, as in a node.
+ * Any other state machine is returned unchanged.
+ */
 export function withStamps(machine: Machine, log: StampedLog): Machine {
   const stamping = stampingOf(machine);
   if (stamping === null) return machine;

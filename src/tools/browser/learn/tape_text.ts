@@ -46,14 +46,16 @@ const letters: Readonly<Record<Action["type"], string>> = {
   remove: "d",
 };
 
-/** The caller appends the digest. */
+/**
+ * Serializes a simulation's scenario, actions and time for a URL. The caller appends the digest.
+ */
 export function writeTape({ scenario, actions, nowMs }: TapeData): string {
   const { seed, voters, spares, before, startMs } = scenario;
   const numbers = [seed, voters, spares, startMs, nowMs].map((one) => one.toString(36));
   return [VERSION, ...numbers, writeActions(before, 0), writeActions(actions, startMs)].join("-");
 }
 
-/** Throws a {@linkcode LinkError} if the text is invalid. */
+/** Parses the text of a simulation from a URL. Throws a {@linkcode LinkError} if it is invalid. */
 export function readTape(text: string): TapeData {
   const [version, seed, voters, spares, start, now, before, actions, ...rest] = text.split("-");
   if (version !== VERSION || actions === undefined || rest.length > 0) throw new LinkError();

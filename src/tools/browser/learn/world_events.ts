@@ -11,7 +11,7 @@ import type { DrawnMessageKind } from "../parts/picture.ts";
 import { joinWithAnd } from "../../incident/report/wording.ts";
 import { entryLabel, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
 
-/** Returns null if nothing notable changed. */
+/** Returns a sentence on how a node has changed, or null if nothing notable changed. */
 export function describeChange(
   before: NodeCapture,
   after: NodeCapture,

@@ -4,7 +4,10 @@
  * @module
  */
 
-/** `address` is absolute or relative to the page. `token` is "" if there is none. */
+/**
+ * Fetches a URL with the access token, bypassing the cache. `address` is absolute or relative to
+ * the page. `token` is "" if there is none.
+ */
 export function fetchFromNode(
   address: string,
   { token, signal }: { readonly token: string; readonly signal: AbortSignal },

@@ -22,6 +22,7 @@ export interface KeyFigure {
 
 const UNKNOWN = { value: "Unknown", detail: "No node reports it" };
 
+/** Returns the key figures: fault tolerance, store size, free disk space and the last backup. */
 export function figuresOf(view: LiveView): KeyFigure[] {
   return [
     faultToleranceFigure(view),

@@ -25,6 +25,7 @@ export interface FollowViewOptions {
   readonly onError: () => void;
 }
 
+/** Polls the cluster view while the page is visible, until `signal` is aborted. */
 export async function followView(options: FollowViewOptions): Promise<void> {
   const { signal, untilVisible, onView, onError } = options;
   let look = 0;

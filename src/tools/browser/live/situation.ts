@@ -46,6 +46,7 @@ const NAMED_MAX = 2;
 /** The headline already reports these findings, and they need no action. */
 const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
 
+/** Summarizes the cluster's health and lists its problems. */
 export function situationOf(view: LiveView): ClusterSituation {
   if (isForming(view)) return formingSituation(view);
   const problems = view.health.findings
@@ -63,7 +64,10 @@ export function otherNotes({ notes, health }: LiveView): string[] {
   return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !problems.includes(note));
 }
 
-/** `view` is the last response of the page's server, and `time` is when it arrived. */
+/**
+ * Returns the situation to show if the page's server does not respond. `view` is the last response
+ * of the page's server, and `time` is when it arrived.
+ */
 export function serverDownSituation(view: LiveView, time: string): ClusterSituation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
@@ -132,7 +136,10 @@ export function extractCommands(sentence: string): string[] {
   return [...named].map(([, quoted, plain]) => (quoted ?? plain!).trim());
 }
 
-/** Picks the highest term, because a deposed leader may still report itself as leader. */
+/**
+ * Returns the leader with the highest term, or null. A deposed leader may still report itself as
+ * leader.
+ */
 export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | null {
   return members
     .filter(({ status }) => status?.role === "leader")

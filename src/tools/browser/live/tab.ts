@@ -14,6 +14,7 @@ const colors: Readonly<Record<SituationTone, string>> = {
   alarm: "#d93a30",
 };
 
+/** Sets the title of the browser tab, and colours its icon by `tone`. */
 export function useTabStatus(title: string, tone: SituationTone): void {
   useEffect(() => {
     document.title = `${title} · Raft`;

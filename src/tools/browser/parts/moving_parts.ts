@@ -18,7 +18,7 @@ const TIMER_STEPS = 60;
 
 type Elements = HTMLCollection;
 
-/** If `nowMs` is null, the timers are drawn full. */
+/** Draws the remaining time of each node's timer. If `nowMs` is null, the timers are drawn full. */
 export function placeTimers(timers: Elements, picture: Picture, nowMs: number | null): void {
   picture.nodes.forEach(({ timer }, i) => {
     if (timer === null) return;
@@ -40,6 +40,7 @@ interface MessageAnimation {
   readonly nowMs: number | null;
 }
 
+/** Moves the mark of each message to its current position between the two nodes. */
 export function placeMessages(
   marks: Elements,
   { messages, layout, scale, nowMs }: MessageAnimation,

@@ -62,7 +62,10 @@ export interface Picture {
   readonly messages: readonly DrawnMessage[];
 }
 
-/** Picks the highest term, because a deposed leader may still consider itself leader. */
+/**
+ * Returns the leader with the highest term, because a deposed leader may still consider itself
+ * leader.
+ */
 export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefined {
   return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
 }

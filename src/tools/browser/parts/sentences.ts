@@ -40,7 +40,10 @@ export function nodeStatusLine({ role, note, term, witnessState }: DrawnNode): s
   return role === "unreachable" && term === 0 ? "" : `term ${term}`;
 }
 
-/** Starts with the node's visible text, so that voice control users can select the node by it. */
+/**
+ * Returns the accessible description of a node. It starts with the node's visible text, so that
+ * voice control users can select the node by it.
+ */
 export function nodeSentence(node: DrawnNode): string {
   const { id, role, note, votedFor } = node;
   const last = nodeStatusLine(node);
@@ -59,6 +62,7 @@ export function formatNodeIds(ids: readonly number[]): string {
   return `${ids.length === 1 ? "node" : "nodes"} ${joinWithAnd(ids)}`;
 }
 
+/** Describes the leader and any network partition in words. */
 export function pictureSentence(picture: Pick<Picture, "nodes">): string {
   const leader = leaderOf(picture);
   const leads = leader === undefined

@@ -53,7 +53,10 @@ export interface GuardedChild {
   kill(): void;
 }
 
-/** The command inherits standard input. */
+/**
+ * Starts a command under a supervisor process, which stops it before the lease expires. The command
+ * inherits standard input.
+ */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
   const { command, environment, lease, resourceLabel: what, onUnstoppable, onDescendantsLeft } =
     options;

@@ -48,7 +48,8 @@ function leaseLostError({ resourceLabel, lease }: HeldResource, exit: ExitCode):
 }
 
 /**
- * Returns the command's exit code after it and all its descendants have exited.
+ * Runs a command while a lease is held. Returns its exit code after it and all its descendants have
+ * exited.
  *
  * @throws {CommandFailure} If the lease was lost. The command has then been stopped.
  */

@@ -30,7 +30,8 @@ export interface HealthCheck {
 }
 
 /**
- * If no node responds, the status is `unknown`. If access was also denied, this function throws.
+ * Surveys the members, and returns the cluster's health. If no node responds, the status is
+ * `unknown`. If access was also denied, this function throws.
  */
 export async function checkHealth(
   context: CommandContext,
@@ -55,7 +56,7 @@ interface ProbeRound {
   readonly timeouts: StatusOfAllOptions;
 }
 
-/** If the statuses show a quorum, a linearizable read confirms it. */
+/** Returns the health verdict. If the statuses show a quorum, a linearizable read confirms it. */
 export async function confirmVerdict(
   context: CommandContext,
   { view: { state }, probes, timeouts }: ProbeRound,

@@ -186,7 +186,10 @@ function viewNonMember(status: NodeStatus, address: Address): MemberView {
   };
 }
 
-/** Throws a {@linkcode CommandFailure} if no node responded. */
+/**
+ * Combines the members' statuses into one view of the cluster. Throws a {@linkcode CommandFailure}
+ * if no node responded.
+ */
 export function buildClusterView(probes: readonly MemberStatus[]): ClusterView {
   const state = clusterStateOf(probes);
   if (state === null) throw noResponseError(probes);
@@ -270,7 +273,10 @@ export function roleLabel(
   return `witness, ${role === "leader" ? "transferring leadership" : witness.text}`;
 }
 
-/** `soon` means that the member will vote after it has caught up or has been admitted. */
+/**
+ * Returns `yes`, `no` or `soon` for a member's vote. `soon` means that the member will vote after
+ * it has caught up or has been admitted.
+ */
 export function voteLabel(
   { voter, isWaiting, promotion }: Pick<MemberView, "voter" | "isWaiting" | "promotion">,
 ): string {

@@ -10,7 +10,10 @@ import { decodeKvResult, encodeKvQuery } from "../../../core/wire/messages/kv_co
 import type { CommandContext } from "../command.ts";
 import { readOptions } from "../key_value_requests.ts";
 
-/** `index` is the log index of the read. Both values are 0 for another state machine. */
+/**
+ * Reads the current revision of the key-value store. `index` is the log index of the read. Both
+ * values are 0 for another state machine.
+ */
 export async function lastRevision(
   context: CommandContext,
 ): Promise<{ readonly revision: Index; readonly index: Index }> {

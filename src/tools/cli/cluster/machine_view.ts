@@ -35,7 +35,10 @@ const UNVERSIONED: MemberMachine = {
   needed: MACHINE_VERSION_MIN,
 };
 
-/** Covers the servers in the configuration of `chosen`. Returns null if none reports versions. */
+/**
+ * Summarizes the state machine versions of the servers in the configuration of `chosen`. Returns
+ * null if none reports versions.
+ */
 export function buildMachineView(
   chosen: NodeStatus,
   all: readonly NodeStatus[],
@@ -102,7 +105,10 @@ export function requiredVersionNotes(
   ];
 }
 
-/** After a new snapshot, these members no longer require older state machine versions. */
+/**
+ * Returns the commands that take a snapshot on these members. After a new snapshot, these members
+ * no longer require older state machine versions.
+ */
 export function snapshotAdvice(ids: readonly NodeId[]): string {
   return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

@@ -148,7 +148,9 @@ export interface ChangeRequest {
   readonly forceCommand?: string;
 }
 
-/** Returns the log index of the configuration that contains the change. */
+/**
+ * Changes the membership, and returns the log index of the configuration that contains the change.
+ */
 export async function changeMembers(
   context: CommandContext,
   request: ChangeRequest,
@@ -219,8 +221,8 @@ function addressRefusedError(
 }
 
 /**
- * Retries briefly before it throws, because the leader may not have reconnected yet to a node that
- * has just started.
+ * Throws if the cluster would have no quorum without node `id`. It first retries briefly, because
+ * the leader may not have reconnected yet to a node that has just started.
  */
 export async function requireQuorumWithout(
   context: CommandContext,

@@ -9,6 +9,7 @@ import type { CommandContext } from "../command.ts";
 /** The notes are optional, so an unreachable member must not delay the command for long. */
 const SURVEY_MS = 500;
 
+/** Returns a note for each server that has a higher leader priority than the leader. */
 export async function priorityNotes(
   context: CommandContext,
   { before, leaderId }: { readonly before: NodeId; readonly leaderId: NodeId },

@@ -7,7 +7,10 @@ import { STATUS_WAIT_MS } from "../../../client/health/check_health.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { CommandContext } from "../command.ts";
 
-/** For a single survey. An explicit `--timeout` gives every member the full time. */
+/**
+ * Returns the timeouts for a single survey. An explicit `--timeout` gives every member the full
+ * time.
+ */
 export function probeTimeouts(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
   const timeout = context.resolvedGlobals.find(({ field }) => field.flag === "timeout");
@@ -15,12 +18,18 @@ export function probeTimeouts(context: CommandContext): StatusOfAllOptions {
   return isGiven ? { timeoutMs } : { timeoutMs, patienceMs: STATUS_WAIT_MS };
 }
 
-/** For a polling loop. The wait for each member is short, because the next poll tries again. */
+/**
+ * Returns the timeouts for a polling loop. The wait for each member is short, because the next poll
+ * tries again.
+ */
 export function pollTimeouts(context: CommandContext): StatusOfAllOptions {
   return { timeoutMs: context.remainingMs(), patienceMs: STATUS_WAIT_MS };
 }
 
-/** For surveys that repeat without an overall deadline. Each one gets the full `--timeout`. */
+/**
+ * Returns the timeouts for surveys that repeat without an overall deadline. Each one gets the full
+ * `--timeout`.
+ */
 export function repeatTimeouts({ globals }: CommandContext): StatusOfAllOptions {
   return { timeoutMs: globals.timeoutMs, patienceMs: STATUS_WAIT_MS };
 }

@@ -28,6 +28,7 @@ const REJECTIONS: readonly ExitCode[] = [
   ExitCode.refused,
 ];
 
+/** Adds the advice to retry with the same request id, if this attempt of a write was rejected. */
 export function withRetryAdvice<Report extends AttemptReport>(
   report: Report,
   { error, requestId }: { readonly error: Error; readonly requestId: string | undefined },

@@ -19,6 +19,7 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+/** Returns the fix for a command that needs another store than the cluster runs, or null. */
 export function otherStoreFix(error: Error, command: string = ""): string[] | null {
   if (command === "sql export" && isSnapshotWithoutSql(error.message)) return [EXPORT_FIX];
   const store = otherStoreOf(error);

@@ -7,7 +7,9 @@ export interface NoResponseAdvice {
   readonly fix: readonly string[];
 }
 
-/** Omits the node's address, because the caller prints it. */
+/**
+ * Describes why a node did not respond. It omits the node's address, because the caller prints it.
+ */
 export function describeFailure(failure: ProbeFailure | null): string {
   if (failure === null) return "no response";
   const { code, detail } = failure;

@@ -123,7 +123,10 @@ export function labeledLines(
     .join("\n");
 }
 
-/** Ignores colour codes, and assumes that each character is one column wide. */
+/**
+ * Returns the width of a text in a terminal. It ignores colour codes, and assumes that each
+ * character is one column wide.
+ */
 export function displayWidth(text: string): number {
   // deno-lint-ignore no-control-regex
   return [...text.replace(/\x1b\[\d+m/g, "")].length;

@@ -19,6 +19,9 @@ function directoryArgument(command: Command): SettingField | undefined {
   return fieldsOf(command.arguments).find(({ placeholder }) => placeholder === "DIR");
 }
 
+/**
+ * Returns the flag `--data` if the command takes a data directory as an argument, or else no flag.
+ */
 export function dataFlagOf(command: Command): readonly SettingField[] {
   return directoryArgument(command) === undefined ? [] : fieldsOf(dataSettings);
 }

@@ -101,6 +101,7 @@ export function flagLabel({ flag, short, isSwitch, placeholder }: SettingField):
   return short === undefined ? long : `-${short}, ${long}`;
 }
 
+/** Returns the help text of a flag, with its default and its environment variable. */
 export function flagText(field: SettingField): string {
   const { summary, defaultText, defaultNote, environment } = field;
   const known = defaultNote ?? defaultText;

@@ -83,7 +83,10 @@ export interface Renderer {
   readonly errorStyle: Style;
 }
 
-/** Throws a `NoSuchFieldError` if the field selected by `--field` does not exist. */
+/**
+ * Prints a command's result in the selected format, and then its warnings and notes. Throws a
+ * `NoSuchFieldError` if the field selected by `--field` does not exist.
+ */
 export async function renderResult(
   renderer: Renderer,
   result: CommandResult,

@@ -32,8 +32,9 @@ export const repeatSettings = {
 };
 
 /**
- * Returns Infinity unless the `--timeout` flag is given. A timeout from the environment or the
- * configuration file is ignored, because it is intended for ordinary requests.
+ * Returns the time until the `--timeout` flag expires, or Infinity without that flag. A timeout
+ * from the environment or the configuration file is ignored, because it is intended for ordinary
+ * requests.
  */
 export function timeLeftMs(context: CommandContext): number {
   const timeout = context.resolvedGlobals.find(({ field }) => field.key === "timeoutMs");
@@ -55,8 +56,8 @@ export interface RepeatedViewOptions {
 }
 
 /**
- * An error in the first fetch is thrown. Later errors are only printed, because the cluster may
- * recover.
+ * Calls `poll` at each interval, and prints its result. An error in the first fetch is thrown.
+ * Later errors are only printed, because the cluster may recover.
  */
 export async function showRepeatedly(
   context: CommandContext,

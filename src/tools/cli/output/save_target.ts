@@ -24,7 +24,10 @@ interface SaveOptions {
   readonly overwrite: boolean;
 }
 
-/** The returned `file` is the path that is written, or `-` for standard output. */
+/**
+ * Opens the file, pipe or standard output to which data is saved. The returned `file` is the path
+ * that is written, or `-` for standard output.
+ */
 export async function openTarget(
   context: CommandContext,
   options: SaveOptions,

@@ -87,7 +87,10 @@ async function expandTildePath(
   return home.replace(/\/$/, "") + path.slice(1) || "/";
 }
 
-/** Paths that stay literal are omitted from the result. */
+/**
+ * Expands `~` in the settings that are paths, and returns the paths by key. Paths that stay literal
+ * are omitted from the result.
+ */
 export async function findHomePaths(
   fields: readonly ResolvedField[],
   context: HomeContext,

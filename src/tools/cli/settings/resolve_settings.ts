@@ -46,7 +46,10 @@ export interface SettingSources {
 /** This remains when a shell reads a variable from a file with Windows line endings. */
 const WINDOWS_LINE_END = /\r+$/;
 
-/** Removes trailing carriage returns. Returns undefined if the variable is unset or empty. */
+/**
+ * Returns an environment variable without trailing carriage returns, or undefined if it is unset or
+ * empty.
+ */
 export function readVariable(
   environment: SettingSources["environment"],
   name: string,
@@ -120,6 +123,7 @@ export function resolveSettings<S extends SettingShape>(
   }
 }
 
+/** Validates a command's positional arguments, and returns their values. */
 export function checkArguments(
   owner: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
   raw: Readonly<Record<string, unknown>>,
@@ -139,8 +143,8 @@ export function checkArguments(
 }
 
 /**
- * False if every `RAFT_…` variable is a global setting without a trailing carriage return. Then
- * variable_warnings.ts would find nothing.
+ * True if the environment must be checked for mistakes. False if every `RAFT_…` variable is a
+ * global setting without a trailing carriage return. Then variable_warnings.ts would find nothing.
  */
 export function mayNeedWarnings(environment: SettingSources["environment"]): boolean {
   const known = fieldsOf(globalSettings).map((field) => field.environment);

@@ -27,7 +27,10 @@ import { Links } from "./links.ts";
 
 const NAME_CHARACTERS_MAX = 260;
 
-/** Throws a `BadDataError` if the file is corrupt. */
+/**
+ * Analyzes an incident, and returns its timeline and outages. Throws a `BadDataError` if the file
+ * is corrupt.
+ */
 export async function buildReport({ header, turns }: Incident): Promise<IncidentReport> {
   const { startsAtMs } = header;
   const context = new AnalysisContext();

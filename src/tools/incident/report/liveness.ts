@@ -292,6 +292,7 @@ function isJustStopped({ stopEvent }: AbsenceEvidence, nowMs: number): boolean {
   return stopEvent !== null && nowMs < stopEvent.atMs + IN_FLIGHT_MS;
 }
 
+/** Returns a node as the subject of a sentence: "Node 1" or "Node 1, the leader,". */
 export function nodeRoleLabel({ id, role }: NodeView): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }

@@ -23,7 +23,7 @@ const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
   "unconfirmed": "",
 };
 
-/** Example: "at least 2.1 s". */
+/** Formats the duration of an outage with its certainty, such as "at least 2.1 s". */
 export function outageDurationText(outage: Pick<Outage, "certainty" | "durationMs">): string {
   return QUALIFIERS[outage.certainty] + durationText(outage.durationMs);
 }

@@ -32,6 +32,7 @@ const CHANGES_SHOWN = 30;
 /** Matches the violations that only the additional clients of this workload can detect. */
 const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing|Gateway):/;
 
+/** Returns the subject of a simulation in which mixed clients use the key-value store. */
 export function mixedWorkload(
   plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
 ): SimulationSubject {

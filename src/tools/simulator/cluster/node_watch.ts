@@ -41,7 +41,10 @@ import {
 
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** Ignores the stamp of a typed command, so that each attempt has the hash of what was sent. */
+/**
+ * Returns a fingerprint of an entry's kind and payload. It ignores the stamp of a typed command, so
+ * that each attempt has the hash of what was sent.
+ */
 export function payloadHash(kind: number, payload: Uint8Array): string {
   const command = payload.subarray(COMMAND_ID_BYTES);
   const request = plainRequest(command);

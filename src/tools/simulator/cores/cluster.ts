@@ -183,7 +183,10 @@ export class CoreCluster implements CoreObserver {
   }
 }
 
-/** Fills in a placeholder address and instance id if the action adds a member. */
+/**
+ * Completes a membership change. It fills in a placeholder address and instance id if the action
+ * adds a member.
+ */
 export function memberChange(
   change: Partial<MemberChange> & Pick<MemberChange, "action" | "id">,
 ): MemberChange {

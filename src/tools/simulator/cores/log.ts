@@ -53,7 +53,7 @@ export function membersOf(ids: readonly NodeId[]): Member[] {
   }));
 }
 
-/** Set `votersOld` for a joint configuration. */
+/** Builds a configuration from node ids. Set `votersOld` for a joint configuration. */
 export function configurationOf(
   voters: readonly NodeId[],
   others: { readonly votersOld?: readonly NodeId[]; readonly learners?: readonly NodeId[] } = {},
@@ -68,7 +68,10 @@ export function configurationOf(
   };
 }
 
-/** The payload depends only on the index and the term. */
+/**
+ * Returns one entry for each element of `terms`. The payload depends only on the index and the
+ * term.
+ */
 export function entriesOfTerms(terms: readonly Term[], firstIndex: Index = 1): CoreEntry[] {
   return terms.map((term, position) => ({ term, payload: `${firstIndex + position}@${term}` }));
 }

@@ -14,7 +14,10 @@ import type { DisasterSite } from "./site.ts";
 
 const NAME = "raft.example";
 
-/** The site must have two clusters with a leader. */
+/**
+ * Checks that a client refuses to write to a name that resolves to two clusters. The site must have
+ * two clusters with a leader.
+ */
 export async function checkForkedName(site: DisasterSite): Promise<void> {
   const { fleet } = site.context;
   const hosts = site.liveClusters.map((history) => fleet.leaderOf(history)!.host);

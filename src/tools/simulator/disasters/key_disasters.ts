@@ -12,7 +12,9 @@ import type { ClusterHistory } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, BOOTSTRAP_MS } from "./disaster_plan.ts";
 import { DisasterSite } from "./site.ts";
 
-/** All servers restart without their key setting. They must write no backup, and must report it. */
+/**
+ * Restarts all servers without their key setting. They must write no backup, and must report it.
+ */
 export async function omitKey(
   site: DisasterSite,
   history: ClusterHistory,
@@ -29,8 +31,9 @@ export async function omitKey(
 }
 
 /**
- * A new key replaces the lost ones. The backups must continue, and a restore must need only the new
- * key. Before that restore, the empty hosts start without a key, and must create no cluster.
+ * Replaces the backup keys with a new one, as if they were lost. The backups must continue, and a
+ * restore must need only the new key. Before that restore, the empty hosts start without a key, and
+ * must create no cluster.
  */
 export async function loseKeys(
   site: DisasterSite,

@@ -23,7 +23,7 @@ const archiveLosses: Disaster = {
   inject: (site) => new ArchiveLosses(site).run(),
 };
 
-/** Returns null if the simulation was stopped early. */
+/** Runs the disaster scenario of one seed. Returns null if the simulation was stopped early. */
 export async function runDisasters(
   seed: number,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},

@@ -13,8 +13,9 @@ import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
 import { DisasterSite } from "./site.ts";
 
 /**
- * The second installation has the same cluster name. Whatever its restore flags are, its nodes must
- * neither join the original cluster nor create another one.
+ * Starts a second installation on a copy of the backups. The second installation has the same
+ * cluster name. Whatever its restore flags are, its nodes must neither join the original cluster
+ * nor create another one.
  */
 export async function startOnCopy(
   site: DisasterSite,
@@ -39,8 +40,8 @@ export async function startOnCopy(
 }
 
 /**
- * The second installation is a drill. It must get the data of the latest backup, and must neither
- * connect to the original cluster nor change the backups, also after a restart.
+ * Starts a second installation as a drill. It must get the data of the latest backup, and must
+ * neither connect to the original cluster nor change the backups, also after a restart.
  */
 export async function runDrill(
   site: DisasterSite,

@@ -7,7 +7,10 @@ import { drawNode, type FaultContext } from "./fault_context.ts";
 
 const DAY_MS = 86_400_000;
 
-/** Correctness must not depend on the wall clock. */
+/**
+ * Makes a node's wall clock jump by up to a day, forwards or backwards. Correctness must not depend
+ * on the wall clock.
+ */
 export function clockStep(fault: FaultContext): void {
   const node = drawNode(fault);
   const byMs = fault.prng.pick([-1, 1]) * fault.prng.range(1, DAY_MS);
@@ -21,6 +24,7 @@ export function clockStep(fault: FaultContext): void {
  */
 const SLIGHT_RATES = [0.96, 1.04];
 
+/** Makes a node's clock run too fast or too slowly until the fault ends. */
 export function clockDrift(fault: FaultContext): void {
   const node = drawNode(fault);
   const rate = fault.prng.pick(fault.cluster.leaseReads ? SLIGHT_RATES : [0.5, 0.875, 1.125, 2]);

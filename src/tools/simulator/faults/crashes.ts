@@ -19,12 +19,12 @@ import {
   readStaleAfterPause,
 } from "./fault_context.ts";
 
-/** The host stays up, so unsynced writes survive. */
+/** Kills a node's process, and restarts it later. The host stays up, so unsynced writes survive. */
 export function kill(fault: FaultContext): void {
   crashFor(fault, drawNode(fault), { kind: "kill", downMs: drawDownMs(fault) });
 }
 
-/** Unsynced writes can be lost. */
+/** Cuts the power to a node, and restarts it later. Unsynced writes can be lost. */
 export function powerLoss(fault: FaultContext): void {
   crashFor(fault, drawNode(fault), { kind: "power_loss", downMs: drawDownMs(fault) });
 }
@@ -34,6 +34,7 @@ export function powerLossOfAll(fault: FaultContext): void {
   for (const node of fault.cluster.nodes) crashFor(fault, node, { kind: "power_loss", downMs });
 }
 
+/** Crashes and restarts one node or all nodes several times in quick succession. */
 export function crashLoop(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(fault)];
@@ -54,6 +55,7 @@ export function crashLoop(fault: FaultContext): void {
  */
 const interrupted = new WeakSet<object>();
 
+/** Pauses a node's process until the fault ends. */
 export function pause(fault: FaultContext): void {
   const node = drawNode(fault);
   const paused = node.machine.runtime?.process;
@@ -95,7 +97,9 @@ export function leaderCrashInBatch(fault: FaultContext): void {
   observeUntilEnd(fault, tap);
 }
 
-/** The isolated node keeps acting as the leader for a while, and the others elect a new one. */
+/**
+ * Isolates the leader. It keeps acting as the leader for a while, and the others elect a new one.
+ */
 export function leaderIsolation(fault: FaultContext): void {
   const { leader } = fault.cluster;
   if (leader === null) return;
@@ -206,6 +210,7 @@ export function crashInHardState(fault: FaultContext): void {
   else crashFor(fault, leader, { kind: "kill", downMs: drawDownMs(fault) });
 }
 
+/** Schedules a power loss at a file operation such as an open, a rename or a removal. */
 export function crashInDirectory(fault: FaultContext): void {
   const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
   armRandomCrashPoint(fault, {

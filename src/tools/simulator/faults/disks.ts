@@ -33,14 +33,20 @@ export function diskStall(fault: FaultContext): void {
   node.machine.disk.stall(fault.lastsMs);
 }
 
-/** The writes that the failed fsync should have made durable may be lost. */
+/**
+ * Makes a node's next fsync fail. The writes that the failed fsync should have made durable may be
+ * lost.
+ */
 export function syncError(fault: FaultContext): void {
   const node = drawNode(fault);
   fault.addToTimeline(`the next sync of node ${node.id} fails`);
   node.machine.disk.failNextSync();
 }
 
-/** A failed write can leave part of its bytes written. */
+/**
+ * Makes random reads or writes of a node's disk fail. A failed write can leave part of its bytes
+ * written.
+ */
 export function diskErrors(fault: FaultContext): void {
   const node = drawNode(fault);
   const { faults } = node.machine.disk;
@@ -53,8 +59,8 @@ export function diskErrors(fault: FaultContext): void {
 }
 
 /**
- * The free space can be negative, as if another process took every freed byte. Deleting files then
- * does not help the node.
+ * Fills the disks of one or more nodes for a while. The free space can be negative, as if another
+ * process took every freed byte. Deleting files then does not help the node.
  */
 export function diskFull(fault: FaultContext): void {
   const { prng, cluster } = fault;

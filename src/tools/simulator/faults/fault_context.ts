@@ -40,24 +40,28 @@ export interface FaultContext {
 /** Injects one fault, either immediately or when an event that it waits for occurs. */
 export type FaultAction = (fault: FaultContext) => void;
 
-/** The delay is often below one millisecond, so that a fault can land between two close events. */
+/**
+ * Returns a random delay of up to 16 ms. The delay is often below one millisecond, so that a fault
+ * can land between two close events.
+ */
 export function drawShortDelayMs(prng: Prng): number {
   const longestMs = prng.pick([0, 0.25, 1, 4, 16]);
   return longestMs * prng.fraction();
 }
 
-/** Prefers the leader, because a fault there has the most impact. */
+/** Picks a random node. It prefers the leader, because a fault there has the most impact. */
 export function drawNode({ cluster, prng }: FaultContext): SimulatedNode {
   const leader = prng.chance(0.4) ? cluster.leader : null;
   const other = prng.pick(cluster.nodes);
   return leader ?? other;
 }
 
+/** Returns a random downtime: either up to 40 ms, or the duration of the fault. */
 export function drawDownMs({ prng, lastsMs }: FaultContext): number {
   return prng.chance(0.5) ? prng.range(0, 40) : lastsMs;
 }
 
-/** Does nothing if the node is already down. */
+/** Crashes a node, and restarts it after `downMs`. Does nothing if the node is already down. */
 export function crashFor(
   fault: FaultContext,
   node: SimulatedNode,
@@ -69,6 +73,7 @@ export function crashFor(
   fault.cluster.startAfter(node, crash.downMs);
 }
 
+/** Returns the host names of the other nodes, and with `withClients` also those of the clients. */
 export function othersThan(
   { world, cluster }: FaultContext,
   node: SimulatedNode,
@@ -80,11 +85,13 @@ export function othersThan(
   return names.filter((name) => name !== machineName(node.id));
 }
 
+/** Attaches `tap` to the cluster until the fault ends. */
 export function observeUntilEnd(fault: FaultContext, tap: ClusterTap): void {
   fault.cluster.taps.add(tap);
   fault.onEnd(() => fault.cluster.taps.delete(tap));
 }
 
+/** Cuts the selected network links until the fault ends. */
 export function cutUntilEnd(fault: FaultContext, selection: LinkSelection): void {
   fault.world.network.cut(selection);
   fault.onEnd(() => fault.world.network.mend(selection));

@@ -24,8 +24,9 @@ export function frameReorder(fault: FaultContext): void {
 }
 
 /**
- * Client requests are never duplicated, because the protocol relies on the stream to deliver each
- * request once. A duplicate could be applied after a "not applied" response.
+ * Delivers some of the nodes' messages twice. Client requests are never duplicated, because the
+ * protocol relies on the stream to deliver each request once. A duplicate could be applied after a
+ * "not applied" response.
  */
 export function frameDuplication(fault: FaultContext): void {
   injectFrameFault(
@@ -115,6 +116,7 @@ export function partialPartition(fault: FaultContext): void {
   fault.onEnd(() => selections.forEach((selection) => world.network.mend(selection)));
 }
 
+/** Resets all connections of one node. */
 export function resets(fault: FaultContext): void {
   resetConnections(fault, false);
 }

@@ -73,7 +73,10 @@ const BOOTSTRAP_FAULTS_MS = 90_000;
 /** Matches the commands that recover a cluster after it has lost its majority. */
 const RECOVERY = /raft recover plan|--restore latest/;
 
-/** Returns null if the simulation was stopped early. */
+/**
+ * Simulates a deployment, and returns its outcome. Returns null if the simulation was stopped
+ * early.
+ */
 export async function runDeployment(
   options: DeploymentOptions,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},

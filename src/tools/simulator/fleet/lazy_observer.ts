@@ -5,7 +5,10 @@
 import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";
 import type { TappedObserver } from "../cluster/tapped_observer.ts";
 
-/** `create` returns null while the cluster is unknown. The node's log is empty during that time. */
+/**
+ * Returns an observer that forwards its calls to the result of `create`. `create` returns null
+ * while the cluster is unknown. The node's log is empty during that time.
+ */
 export function lazyObserver(create: () => TappedObserver | null): RaftObserver {
   let observer: TappedObserver | null = null;
   let missed: NodeStart | null = null;

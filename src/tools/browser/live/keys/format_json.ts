@@ -11,7 +11,7 @@ const DEPTH_MAX = 32;
 /** A string, an empty object or array, a punctuation mark, or whitespace. */
 const TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
 
-/** Returns `text` unchanged unless it is a JSON object or array. */
+/** Indents a JSON object or array. Returns any other text unchanged. */
 export function formatJson(text: string): string {
   if (!isJsonContainer(text)) return text;
   let depth = 0;

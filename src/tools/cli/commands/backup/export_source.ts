@@ -87,6 +87,7 @@ async function warnAboutArchive(
   }
 }
 
+/** Passes the state of a backup, a snapshot file or the running cluster to `read`. */
 export function readExportSource<Result>(
   context: CommandContext,
   values: SourceOptions,

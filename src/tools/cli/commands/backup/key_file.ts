@@ -14,7 +14,10 @@ import { misspelledKeyVariable } from "../../settings/variable_warnings.ts";
 /** Enough for hundreds of keys. A larger file is not a key file, and might not fit in memory. */
 const KEY_FILE_BYTES_MAX = 1_048_576;
 
-/** Returns undefined if no key is set. Reads nothing yet, because most starts need no key. */
+/**
+ * Returns a function that reads the backup key file, or undefined if no key is set. It reads
+ * nothing yet, because most starts need no key.
+ */
 export function keyFileReader(
   { files, environment }: CommandContext["host"],
   path: string | undefined,
@@ -57,6 +60,7 @@ const DIRECTORY_RISKS = {
   data: ["the data directory", "the key would be lost together with the data"],
 } as const;
 
+/** Throws if the backup key file is inside the directory `path`. */
 export async function refuseKeyInside(
   files: UserFiles,
   keyPath: string | undefined,

@@ -57,6 +57,7 @@ interface NamedDestination {
   readonly values: StoreValues;
 }
 
+/** Converts a destination and its flags to a backup location, with its key and S3 credentials. */
 export async function resolveLocation(
   { host }: Pick<CommandContext, "host">,
   { pathOrUrl, values }: NamedDestination,
@@ -85,7 +86,7 @@ export async function resolveLocation(
   return { destination: pathOrUrl, s3, key };
 }
 
-/** Does not access the destination yet. */
+/** Returns the backup destination that the arguments name, without accessing it yet. */
 export async function openDestination(
   context: Pick<CommandContext, "host" | "runtime">,
   destination: NamedDestination,

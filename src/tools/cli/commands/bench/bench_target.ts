@@ -56,6 +56,7 @@ export class KeyedRequests {
   }
 }
 
+/** Returns an encoded put of `value` as a template for requests with different keys. */
 export function keyedPuts(value: Uint8Array): KeyedRequests {
   const key = new Uint8Array(BENCH_KEY_BYTES);
   const put = { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false } as const;
@@ -65,6 +66,7 @@ export function keyedPuts(value: Uint8Array): KeyedRequests {
   return new KeyedRequests(command, offsets.keyStart);
 }
 
+/** Returns an encoded get as a template for requests with different keys. */
 export function keyedGets(): KeyedRequests {
   const query = encodeKvQuery({ type: "get", key: new Uint8Array(BENCH_KEY_BYTES) });
   const offsets: PlainGet = { keyStart: 0, keyEnd: 0 };

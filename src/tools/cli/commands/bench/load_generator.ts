@@ -231,7 +231,10 @@ class LoadGenerator {
   }
 }
 
-/** Resolves after the measurement has ended and all in-flight operations have completed. */
+/**
+ * Runs the load of a benchmark, and reports its measurements. Resolves after the measurement has
+ * ended and all in-flight operations have completed.
+ */
 export function generateLoad(options: LoadOptions): Promise<LoadReport> {
   return new Promise((resolve) => new LoadGenerator(options, resolve).run());
 }
@@ -262,6 +265,7 @@ export interface LoadDocument extends MeasuredLoad {
   readonly firstError?: string;
 }
 
+/** Returns the JSON output for a measured load. */
 export function loadDocument(load: MeasuredLoad, report: LoadReport): LoadDocument {
   const { operation, clients, inFlight, valueBytes, keys, rate } = load;
   const { seconds, operations, errors, unstarted, histogram, firstError } = report;

@@ -18,6 +18,7 @@ export interface CheckResult {
   readonly health?: HealthVerdict;
 }
 
+/** Creates the result for a check that has passed. */
 export function ok(name: string, message: string): CheckResult {
   return { name, status: "ok", message, fix: [], exit: ExitCode.ok };
 }

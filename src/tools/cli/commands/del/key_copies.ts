@@ -56,7 +56,10 @@ export async function copyPage(
   };
 }
 
-/** Each page is read at the current revision, so the pages are not a consistent snapshot. */
+/**
+ * Yields the entries below a prefix, page by page. Each page is read at the current revision, so
+ * the pages are not a consistent snapshot.
+ */
 export async function* copyPrefix(
   context: CommandContext,
   prefix: Uint8Array,

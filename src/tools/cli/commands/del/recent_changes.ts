@@ -76,6 +76,7 @@ export interface KeyChanges {
   readonly created: ReadonlySet<string>;
 }
 
+/** Reads the history of the selected keys, and returns those that were deleted or created. */
 export async function summarizeChanges(
   context: CommandContext,
   query: ChangeQuery,
@@ -123,6 +124,7 @@ export async function readAsOf(
   return { ...page, entries };
 }
 
+/** Reads each key of `updated` at its revision, which is the last one before its deletion. */
 export async function readLastEntries(
   context: CommandContext,
   { updated, keys }: { readonly updated: KeyChanges["updated"]; readonly keys: KvKeys },

@@ -31,7 +31,10 @@ export interface ControlledNode {
   readonly stopRequested: Promise<void>;
 }
 
-/** Ignores input lines that are not commands. */
+/**
+ * Lets the demo's parent process block addresses through `input`, and request a stop by closing it.
+ * Input lines that are not commands are ignored.
+ */
 export function attachParent(input: InputStream, runtime: Runtime): ControlledNode {
   const { name, version, files, clock, random } = runtime;
   const network = new PartitionedNetwork(runtime.network);

@@ -12,7 +12,10 @@ export function nodeTlsDirectory(path: string, id: number): string {
   return `${path}/node-${id}`;
 }
 
-/** Returns the directory of the client certificate, for use as `--tls-dir`. */
+/**
+ * Writes a CA and certificates for the nodes and one operator. Returns the directory of the
+ * operator's certificate, for use as `--tls-dir`.
+ */
 export async function makeDemoCertificates(
   files: UserFiles,
   { path, nodeCount, nowMs }: {

@@ -307,7 +307,10 @@ function linkCommand({ page }: DemoEnv): Command {
   });
 }
 
-/** Each command is rebuilt when it is loaded, so that it accepts the current node ids. */
+/**
+ * Returns the extra commands of the demo's shell. Each command is rebuilt when it is loaded, so
+ * that it accepts the current node ids.
+ */
 export function demoCatalogue(env: DemoEnv, { isPosix }: { readonly isPosix: boolean }): Catalogue {
   const faults = declarations.filter(({ needsPosix }) => isPosix || !needsPosix);
   const commands = [

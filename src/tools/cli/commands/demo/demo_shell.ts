@@ -67,7 +67,10 @@ async function demoContext(
   };
 }
 
-/** Returns the exit code of the first command that fails, or 0. */
+/**
+ * Runs each line as a command of the demo's shell. Returns the exit code of the first command that
+ * fails, or 0.
+ */
 export async function runScript(
   options: DemoShellOptions,
   lines: Iterable<string> | AsyncIterable<string>,
@@ -80,6 +83,7 @@ function pageLinkLines({ context, page }: DemoShellOptions): string[] {
   return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
+/** True if the demo can show an interactive prompt: it runs at a terminal, without JSON output. */
 export function hasPrompt({ host, isJson }: CommandContext): boolean {
   return host.standardInput.isTerminal && host.standardOutput.isTerminal && !isJson;
 }

@@ -19,7 +19,10 @@ interface DemoCluster {
   readonly memberPath: string;
 }
 
-/** Throws if `path` has unrelated files, or the data of another cluster. */
+/**
+ * Erases the data that an earlier node of the demo has left in `path`. Throws if `path` has
+ * unrelated files, or the data of another cluster.
+ */
 export async function eraseEarlierNode(
   runtime: Runtime,
   path: string,

@@ -65,7 +65,10 @@ function declareCommands(context: CommandContext, reloader: Reloader): CLI {
   });
 }
 
-/** `context.cluster` must reach the node. Ctrl-C and Ctrl-D call `onClose`. */
+/**
+ * Starts the interactive prompt of the development server. `context.cluster` must reach the node.
+ * Ctrl-C and Ctrl-D call `onClose`.
+ */
 export function openDevPrompt(
   context: CommandContext,
   reloader: Reloader,

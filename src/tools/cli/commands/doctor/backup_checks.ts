@@ -13,7 +13,10 @@ import { type CheckResult, warning } from "../checks/check.ts";
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DAILY_BYTES_MAX = 10 * 2 ** 30;
 
-/** Returns only warnings. */
+/**
+ * Returns warnings if only some servers write backups or an archive, or if backups that are never
+ * deleted grow fast.
+ */
 export function checkBackupSettings(statuses: readonly NodeStatus[]): CheckResult[] {
   // A witness omits `archive`, and so does a release before 0.7.0.
   const servers = statuses.filter(({ archive }) => archive !== undefined);

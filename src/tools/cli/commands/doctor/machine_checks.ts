@@ -61,7 +61,10 @@ export async function checkSpace(host: HostProcess, path: string): Promise<Check
   return isLow ? warning("disk space", text, fix) : ok("disk space", text);
 }
 
-/** A node needs file descriptors for its log segments and for each client connection. */
+/**
+ * Checks the limit on open files. A node needs file descriptors for its log segments and for each
+ * client connection.
+ */
 export async function checkOpenFiles(host: HostProcess): Promise<CheckResult> {
   const count = await host.resources.openFilesMax();
   if (count === null) return ok("open files", "the limit cannot be read on this system");

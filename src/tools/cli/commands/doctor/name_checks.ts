@@ -22,7 +22,10 @@ import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const TIMEOUT_MS = 1_000;
 
-/** Reports nothing for a name that resolves to a non-loopback address. */
+/**
+ * Checks how the host names in the addresses resolve. It reports nothing for a name that resolves
+ * to a non-loopback address.
+ */
 export async function checkHostNames(
   { network, clock }: Pick<Runtime, "network" | "clock">,
   addresses: readonly Address[],

@@ -15,7 +15,10 @@ const COPY_FIX = `copy ${REVOKED_FILE} from the CA's directory to the TLS direct
 
 type ReportedRevocations = Pick<NodeStatus, "nodeId" | "revocations">;
 
-/** `own` holds the ids on the client's list. Returns no check if no list has an entry. */
+/**
+ * Checks that all nodes and this client have the same revocation list. `own` holds the ids on the
+ * client's list. Returns no check if no list has an entry.
+ */
 export function checkRevocations(
   statuses: readonly ReportedRevocations[],
   own: ReadonlySet<string>,

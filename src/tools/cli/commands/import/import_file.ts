@@ -54,7 +54,10 @@ export interface ImportOptions {
   readonly allowEmpty: boolean;
 }
 
-/** Throws a `UsageError` if the input is not in a supported format. */
+/**
+ * Detects the format of the input, and returns its records. Throws a `UsageError` if the input is
+ * not in a supported format.
+ */
 export async function openImport(
   chunks: AsyncIterable<Uint8Array>,
   { allowEmpty }: ImportOptions,

@@ -34,8 +34,8 @@ const FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * An etcd lease id is nested inside `lease`, because older releases reject unknown fields but
- * accept any value for `lease`.
+ * Returns the JSON object for one key of an export. An etcd lease id is nested inside `lease`,
+ * because older releases reject unknown fields but accept any value for `lease`.
  */
 export function keyDocument(item: ExportedItem): JsonObject {
   const { key, value, revision, createRevision, version, remainingMs, etcdId } = item;

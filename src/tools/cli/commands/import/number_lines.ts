@@ -17,7 +17,10 @@ export interface NumberedLine {
   readonly endBytes: number;
 }
 
-/** Skips blank lines but counts them. Stops after a line longer than `IMPORT_LINE_BYTES_MAX`. */
+/**
+ * Yields each line with its number. It skips blank lines but counts them, and stops after a line
+ * longer than `IMPORT_LINE_BYTES_MAX`.
+ */
 export async function* numberLines(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<NumberedLine, void> {

@@ -71,7 +71,10 @@ export async function readRecording(
   return { source, pages: joinBytes(chunks), nodeId: null, reason, isDown: false };
 }
 
-/** Skips a member that did not respond to the status request. */
+/**
+ * Downloads a member's flight recorder, or returns the reason why it cannot. It skips a member that
+ * did not respond to the status request.
+ */
 export async function fetchRecording(
   context: CommandContext,
   { address, id: nodeId, status, failure }: MemberStatus,

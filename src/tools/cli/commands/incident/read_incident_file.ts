@@ -12,7 +12,10 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readStandardInput } from "../../terminal.ts";
 
-/** Reads standard input if `path` is `-`. The caller validates the contents with `openIncident`. */
+/**
+ * Reads an incident file, or standard input if `path` is `-`. The caller validates the contents
+ * with `openIncident`.
+ */
 export async function readIncidentFile(context: CommandContext, path: string): Promise<Uint8Array> {
   const { host } = context;
   if (path === "-") return await readStandardInput(host, ["pass the path of the incident file"]);

@@ -22,6 +22,7 @@ const HEADLINES: Readonly<Record<ReplayFinding["kind"], string>> = {
   mended: "the recorded failure does not occur in the replay",
 };
 
+/** Replays an incident file, and reports how the replay differs from the recording. */
 export async function runIncident(context: CommandContext, file: string): Promise<CommandResult> {
   const bytes = await readIncidentFile(context, file);
   const { header } = await openIncident(bytes);

@@ -164,6 +164,7 @@ async function acquire(
   throw await notAcquiredError(store, request);
 }
 
+/** Returns the environment variables that describe a held lock. `variables` is their prefix. */
 export function lockVariables(
   { name, token, key }: HeldLock,
   variables: string,
@@ -176,7 +177,8 @@ export function lockVariables(
 }
 
 /**
- * Without a command, prints the fencing token and holds the lock until the user stops this process.
+ * Acquires a lock, runs the command, and releases the lock. Without a command, prints the fencing
+ * token and holds the lock until the user stops this process.
  *
  * @throws {CommandFailure} If the lock was not acquired, or was lost.
  */

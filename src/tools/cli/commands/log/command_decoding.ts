@@ -55,8 +55,9 @@ export interface DecodedEntry {
 }
 
 /**
- * Returns null for unknown commands, and for entries that are neither commands nor configurations.
- * With `isFull`, the JSON form includes complete values. The text form always truncates them.
+ * Describes a log entry as JSON and as text. Returns null for unknown commands, and for entries
+ * that are neither commands nor configurations. With `isFull`, the JSON form includes complete
+ * values. The text form always truncates them.
  */
 export function decodeEntry(
   entry: StoredEntry,
@@ -102,13 +103,13 @@ export function configurationFields(configuration: Configuration): JsonObject {
   };
 }
 
-/** Empty if the state machine version was never upgraded. */
+/** Returns a suffix with the state machine version, or "" if the version was never upgraded. */
 export function machineVersionText(configuration: Configuration): string {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? "" : `; state machine version ${version}`;
 }
 
-/** Empty if the state machine version was never upgraded. */
+/** Returns a row with the state machine version, or none if the version was never upgraded. */
 export function machineVersionRows(configuration: Configuration): (readonly [string, string])[] {
   const version = machineVersionOf(configuration);
   return version === MACHINE_VERSION_MIN ? [] : [["machine", `version ${version}`]];

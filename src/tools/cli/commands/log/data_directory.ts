@@ -56,6 +56,7 @@ export async function requireUsableDirectory(runtime: Runtime, path: string): Pr
   await requireDirectory(runtime, path);
 }
 
+/** Opens the log of a data directory, passes it to `read`, and closes it. */
 export async function withLog<Result>(
   context: CommandContext,
   path: string,
@@ -88,12 +89,16 @@ export function problemText({ segment, offset, index, lastIndex, message }: Prob
   return `${segment}, offset ${offset}${range}: ${message}`;
 }
 
-/** Unreadable files and files in a newer format may be intact, so they are not labeled "damage". */
+/**
+ * Returns the word that labels a problem. Unreadable files and files in a newer format may be
+ * intact, so they are not labeled "damage".
+ */
 export function problemLabel({ kind }: Problem): string {
   if (kind === "newer_format") return "newer";
   return kind === "unreadable" ? "unreadable" : "damage";
 }
 
+/** Verifies a data directory, with a progress bar, and returns the report. */
 export async function readReport(
   context: CommandContext,
   directory: string,

@@ -54,7 +54,10 @@ export function entryItem(entry: StoredEntry, decode: boolean): PrintableItem {
   };
 }
 
-/** The payload is base64, unless `decode` is true and its format is known. */
+/**
+ * Returns the JSON fields of a log entry, including its payload. The payload is base64, unless
+ * `decode` is true and its format is known.
+ */
 export function fullEntryFields(entry: StoredEntry, decode: boolean): JsonObject {
   const decoded = decode ? decodeEntry(entry, { isFull: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };

@@ -154,6 +154,7 @@ function nodeText({ identity }: DirectoryReport): string {
     `${state}${identity.isWitness ? ", a witness" : ""}`;
 }
 
+/** Summarizes the log's indexes, terms and log time in one line. */
 export function logText({ log }: DirectoryReport): string {
   if (log.entries === 0) return `no entries, the next index is ${log.lastIndex + 1}`;
   const { firstIndex, lastIndex, lastTerm, termRuns, entries, lastTimestampMs } = log;
@@ -172,6 +173,7 @@ function segmentsText(report: DirectoryReport): string {
   return `${segments.length}${rest}, ${formatSize(bytes)}, ${formatSize(usedBytes)} in use`;
 }
 
+/** Describes the end of the log, such as `clean`, `torn` or `damaged`. */
 export function tailText({ log, tornTail }: DirectoryReport): string {
   const { state, segment, offset, bytes, fault } = log.tail;
   const where = `${counted(bytes, "byte")} starting at offset ${offset} of ${segment}`;

@@ -28,6 +28,7 @@ interface Paths {
 
 const PASS_OLD = "pass the code that the nodes currently run as --old FILE";
 
+/** Finds the file with the old code for a rehearsal, from `--old` or the data directory. */
 export async function findOldCode(
   context: CommandContext,
   { file, old, data }: Paths,

@@ -11,7 +11,10 @@ import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ProgressCallback } from "../../output/progress_bar.ts";
 
-/** Warns if the snapshot lacks log entries of its node that may have been acknowledged. */
+/**
+ * Starts to download a snapshot from the cluster. Warns if the snapshot lacks log entries of its
+ * node that may have been acknowledged.
+ */
 export async function openDownload(
   context: CommandContext,
   options?: { readonly timeoutMs: number; readonly signal: AbortSignal },

@@ -68,7 +68,10 @@ export async function restoredResult(
   };
 }
 
-/** A data directory belongs to root if root created it outside any other user's directory. */
+/**
+ * Returns the note that advises `chown` for a data directory that belongs to root. That happens if
+ * root created it outside any other user's directory.
+ */
 export function rootOwnerNote(path: string): string {
   return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
     `USER: ${shellQuote(path)}`;

@@ -31,8 +31,9 @@ type Query = Connection["queryRows"];
 export class NoTableError extends Error {}
 
 /**
- * Rejects if the script fails, ends inside a transaction or creates no table. Returns the names of
- * the tables that the script creates without `IF NOT EXISTS`.
+ * Runs a SQL script to create a database file at `path`. Rejects if the script fails, ends inside a
+ * transaction or creates no table. Returns the names of the tables that the script creates without
+ * `IF NOT EXISTS`.
  */
 export async function buildDatabase(
   script: AsyncIterable<Uint8Array>,

@@ -39,6 +39,7 @@ export interface CheckedCsv {
   readonly batches: AsyncIterable<CsvRow[]>;
 }
 
+/** Parses a whole CSV file, infers its column types, and copies its rows to `copyPath`. */
 export async function checkCsv(
   context: CommandContext,
   source: CsvSource,

@@ -50,8 +50,8 @@ async function namesAfter(
 }
 
 /**
- * `line` is the text before the cursor. `replacedText` is the unfinished name at its end, which the
- * chosen candidate replaces.
+ * Returns the names that can complete a line of SQL. `line` is the text before the cursor.
+ * `replacedText` is the unfinished name at its end, which the chosen candidate replaces.
  */
 export async function completeSql(
   send: SendCall,

@@ -53,7 +53,7 @@ export interface CsvRow {
   readonly fields: readonly CsvField[];
 }
 
-/** SQLite ignores the case of only ASCII letters. */
+/** Converts a name to lower case as SQLite does, which changes only ASCII letters. */
 export function foldName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }

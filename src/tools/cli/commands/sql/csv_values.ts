@@ -75,7 +75,10 @@ export function affinityOf(type: string): "INTEGER" | "TEXT" | "BLOB" | "REAL" |
   return /REAL|FLOA|DOUB/i.test(type) ? "REAL" : "NUMERIC";
 }
 
-/** `mayGroupWithDots` is true if the file may write a thousand as `1.000`. */
+/**
+ * Returns a function that converts a CSV field to a value for a column of this type.
+ * `mayGroupWithDots` is true if the file may write a thousand as `1.000`.
+ */
 export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   const affinity = affinityOf(type);
   if (affinity === "TEXT") return toText;

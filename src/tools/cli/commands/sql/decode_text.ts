@@ -87,7 +87,9 @@ function chooseDecoder(start: Uint8Array, encoding: string): Decode {
   };
 }
 
-/** A byte order mark overrides `encoding`, and stays in the text. */
+/**
+ * Decodes chunks of bytes to text. A byte order mark overrides `encoding`, and stays in the text.
+ */
 export async function* decodeText(
   chunks: AsyncIterable<Uint8Array>,
   encoding: string = "utf-8",

@@ -29,6 +29,9 @@ function misuse({ text, keyword }: Statement, usage: string, ...advice: string[]
   });
 }
 
+/**
+ * Returns a statement's place in the input, such as `line 3 of a.sql`, or "" without a statement.
+ */
 export function positionOf(statement: Statement | undefined): string {
   if (statement === undefined) return "";
   return `line ${statement.line}${statement.file === undefined ? "" : ` of ${statement.file}`}`;

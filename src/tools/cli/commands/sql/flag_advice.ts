@@ -19,7 +19,7 @@ export function importFlagAdvice(
   return `.import does not accept these flags, so add them to: ${commandHint(context, words)}`;
 }
 
-/** The message of an exceeded limit names the server's flag for that limit. */
+/** Adds a fix if the failure's message names the server's flag for an exceeded limit. */
 export function withServerFlagAdvice(failure: CommandFailure): CommandFailure {
   const flag = sqlLimitFlagOf(failure.message);
   if (flag === undefined || failure.exit !== ExitCode.refused) return failure;

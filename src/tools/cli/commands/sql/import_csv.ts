@@ -80,7 +80,7 @@ interface Column extends ImportedColumn {
   readonly convert: Convert;
 }
 
-/** Rejects with a `CommandFailure`. */
+/** Checks a CSV file, and then inserts its rows into a table. Rejects with a `CommandFailure`. */
 export async function importCsv(context: CommandContext, given: ImportOptions): Promise<Imported> {
   const { clock } = await context.runtime();
   const { timeoutMs } = context.globals;

@@ -157,6 +157,7 @@ function collectWords(sql: string, views: readonly string[][]): string[] {
   return [...words];
 }
 
+/** Runs a query on a temporary export, and prints a result that is too large for one response. */
 export async function printLargeResult(context: CommandContext, query: LargeQuery): Promise<void> {
   await checkQuery(query);
   // The output pipe is closed, as after `| head`, so the download would be wasted.

@@ -59,8 +59,8 @@ export function convertVectorIndexes(database: NativeDatabase): boolean {
 }
 
 /**
- * libSQL can add a `CHECK` that existing rows violate, and SQLite's report of that names only the
- * table. This adds the column or constraint that has the `CHECK`.
+ * Adds the column or constraint with the violated `CHECK` to SQLite's report, which names only the
+ * table. libSQL can add a `CHECK` that existing rows violate.
  */
 export function withFailedCheck(database: NativeDatabase, verdict: string): string {
   const table = /^CHECK constraint failed in (.*)$/.exec(verdict)?.[1];

@@ -16,7 +16,10 @@ const MISSING_FUNCTION = /(?:no such|unknown) function: ([^\s(]+)/;
 /** SQLite reports a table-valued function as a table. These are the ones that Turso has. */
 const MISSING_TABLE_FUNCTION = /no such table: (?:main\.)?(generate_series|vector_top_k)$/i;
 
-/** Returns each function, with the first table or view whose statements need it. */
+/**
+ * Returns each function that a database uses but SQLite lacks, with the first table or view whose
+ * statements need it.
+ */
 export function findMissingFunctions(
   path: string,
   extensions: readonly string[],

@@ -25,6 +25,7 @@ interface ExportPlan {
   entries(progress: ProgressCallback): AsyncIterable<Entry>;
 }
 
+/** Plans the export of a database at the point `at`. Returns null if `at` is not set. */
 export async function planExport(
   context: CommandContext,
   { at, from, file, ...values }: SourceOptions & { readonly at?: string | undefined },

@@ -10,7 +10,8 @@ import { requireStandardInput } from "../../terminal.ts";
 
 /**
  * Calls `read` for each existing file whose name is `file` plus a suffix, such as "" and "-wal" for
- * a SQLite database. A pipe, or "-" for standard input, is read once without the check.
+ * a SQLite database. Rejects if a file changes meanwhile. A pipe, or "-" for standard input, is
+ * read once without that check.
  */
 export async function readUnchanged(
   { host }: CommandContext,

@@ -34,7 +34,8 @@ function isSmallInsert(statement: Statement): boolean {
 }
 
 /**
- * The caller must run each batch before it takes the next one, because a batch can begin or end a
+ * Groups consecutive small inserts inside a transaction, and yields any other statement alone. The
+ * caller must run each batch before it takes the next one, because a batch can begin or end a
  * transaction, and so change the result of `isInTransaction`.
  */
 export function* splitBatches(
@@ -75,7 +76,10 @@ function failed(error: unknown): BatchOutcome {
   return { ...DONE, finished: 0, failure: asFailure(error) };
 }
 
-/** `batch` comes from `splitBatches`: one statement, one dot command, or several small inserts. */
+/**
+ * Runs one batch of a SQL script. `batch` comes from `splitBatches`: one statement, one dot
+ * command, or several small inserts.
+ */
 export async function runBatch(
   context: CommandContext,
   batch: readonly Statement[],

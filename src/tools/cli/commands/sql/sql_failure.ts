@@ -81,7 +81,10 @@ export function interruptedFailure(outcome: string): CommandFailure {
   return new CommandFailure(`Interrupted: ${outcome}`, { exit: ExitCode.failed, applied: "no" });
 }
 
-/** Converts any error. The general advice for an unknown outcome applies only to keys. */
+/**
+ * Converts any error to a `CommandFailure`. It replaces the general advice for an unknown outcome,
+ * which applies only to keys.
+ */
 export function asFailure(cause: unknown): CommandFailure {
   if (cause instanceof CommandFailure) return cause;
   const report = toErrorReport(cause, { isWrite: true, name: "sql" });

@@ -8,7 +8,9 @@ import type { SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { Json } from "../../format/json.ts";
 
-/** A number that a JSON parser would round or reject becomes a string. */
+/**
+ * Converts a SQL value to JSON. A number that a JSON parser would round or reject becomes a string.
+ */
 export function cellToJson(cell: SqlValue): Json {
   if (cell === null || typeof cell === "string") return cell;
   if (typeof cell === "object") return { value: toBase64(cell), encoding: "base64" };
@@ -19,7 +21,7 @@ export function cellToJson(cell: SqlValue): Json {
 const HEX_DIGITS = toBytes("0123456789abcdef");
 const decoder = new TextDecoder();
 
-/** NULL is empty. */
+/** Formats a SQL value as text. NULL is empty, and a blob is `x'…'`. */
 export function cellToText(cell: SqlValue): string {
   if (typeof cell === "number") return String(cell).replace(/^-?\d+$/, "$&.0");
   if (cell === null || typeof cell !== "object") return String(cell ?? "");
@@ -37,11 +39,15 @@ const SIGNED_NUMBER = /^[-+][.,]?\d[\d.,]*(e[-+]?\d+)?$/i;
 /** Without quotes, this text would be split, trimmed, or read as NULL or as a blob. */
 const NEEDS_QUOTES = /[",;\t\r\n]|^\s|\s$|^$|^x'/i;
 
+/** True if a spreadsheet could run the cell as a formula. */
 export function looksLikeFormula(cell: SqlValue): boolean {
   return typeof cell === "string" && FORMULA.test(cell) && !SIGNED_NUMBER.test(cell);
 }
 
-/** Unless `isExact` is set, an apostrophe keeps a spreadsheet from running text as a formula. */
+/**
+ * Formats a SQL value as a CSV field. Unless `isExact` is set, an apostrophe keeps a spreadsheet
+ * from running text as a formula.
+ */
 export function cellToCsv(cell: SqlValue, isExact: boolean): string {
   // SQLite would import the word as text.
   if (typeof cell !== "string") return cellToText(cell).replace("Infinity", "1e999");

@@ -41,8 +41,9 @@ export interface SendCall {
 }
 
 /**
- * Fails with the usual diagnosis if the cluster is unreachable, or has no leader and `isStale` is
- * false. Reads are stale only until the leader may have run a call, so that they see its changes.
+ * Returns a function that sends SQL calls to the cluster. Fails with the usual diagnosis if the
+ * cluster is unreachable, or has no leader and `isStale` is false. Reads are stale only until the
+ * leader may have run a call, so that they see its changes.
  */
 export async function connectSql(
   context: CommandContext,

@@ -25,7 +25,7 @@ interface ExportSteps {
   readonly onWritten?: (bytes: number, totalBytes: number) => void;
 }
 
-/** Returns the size of the database. */
+/** Writes the SQLite database in a snapshot's state to `target`, and returns its size. */
 export async function writeDatabase(
   state: Bytes,
   target: Pick<SaveTarget, "write">,

@@ -18,6 +18,7 @@ const REJOIN_FIX =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +
   "replaced-… subdirectory";
 
+/** Adapts the fixes of an error to a node that was started with `--find`. */
 export function withFindAdvice(error: unknown, dataPath: string): unknown {
   if (!(error instanceof RaftError)) return error;
   const resetFix = `if the other nodes have a leader, rename "${dataPath}" and restart this node ` +

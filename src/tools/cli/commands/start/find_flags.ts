@@ -78,7 +78,7 @@ export function checkFindFlags(values: Values): void {
   if (!isFilePath(find)) parseEntries(find, port);
 }
 
-/** The flags must have passed {@link checkFindFlags}. */
+/** Converts the flags to discovery options. They must have passed {@link checkFindFlags}. */
 export function discoveryOptions(values: Values): DiscoveryOptions {
   const { find, expect, voters, replaceAfterMs, learner, restoreAfterMs } = values;
   return {

@@ -302,7 +302,10 @@ export function hasFixedId(values: StartValues): boolean {
   });
 }
 
-/** The autopilot supplies the id, the advertised address and the formation later. */
+/**
+ * Validates the flags of a node with `--find`, and returns its directory, cluster name and address.
+ * The autopilot supplies the id, the advertised address and the formation later.
+ */
 export function planDiscoveryNode(
   values: StartValues,
   known: OwnMembership | null,

@@ -21,7 +21,10 @@ const CLOSE_FILES_MS = 750;
 /** The process is forced to exit this long before `--stop-timeout` expires. */
 const EXIT_AHEAD_MS = 300;
 
-/** A text log is read by a person, so suggested next commands are printed with it. */
+/**
+ * True if the node logs text instead of JSON. A text log is read by a person, so suggested next
+ * commands are printed with it.
+ */
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
   if (logFormat === "auto") return context.host.standardError.isTerminal;
   return logFormat === "text";

@@ -35,7 +35,10 @@ export function checkStoreFlags(values: Values): void {
   }
 }
 
-/** A witness ignores `--store`, so that all nodes can share the setting. */
+/**
+ * Returns the node options for the SQL store, with the limits that the flags set. A witness ignores
+ * `--store`, so that all nodes can share the setting.
+ */
 export async function openSqlStore(values: Values): Promise<Partial<UserMachine>> {
   if (values.witness) return {};
   const { sqlStore } = await import("../../../../server/sql/sql_store.ts");

@@ -177,8 +177,8 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
 }
 
 /**
- * Each call of the returned factory imports a separate copy of the module, so that the instances
- * share no module-level variables.
+ * Returns a factory for the state machine in `path`. Each call of it imports a separate copy of the
+ * module, so that the instances share no module-level variables.
  */
 export function machineFactory(
   { host, program: { library } }: CommandContext,

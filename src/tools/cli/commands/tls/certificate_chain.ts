@@ -15,7 +15,10 @@ export interface ChainParts {
   readonly trusted: readonly Certificate[];
 }
 
-/** Stops at a root CA, at the highest trusted CA, or at a missing issuer. */
+/**
+ * Follows the issuers of the presented certificate, and determines whether the chain is trusted. It
+ * stops at a root CA, at the highest trusted CA, or at a missing issuer.
+ */
 export async function findChain({ presented, trusted }: ChainParts): Promise<Chain> {
   const certificates = [presented[0]!];
   const pool = [...trusted, ...presented.slice(1)];
@@ -50,6 +53,7 @@ function quotedSubjectName({ commonName, subject }: Certificate): string {
   return `"${commonName || subject}"`;
 }
 
+/** Returns a message for each issuer in the chain that was not allowed to sign. */
 export function authorityFaults({ certificates }: Chain): string[] {
   return certificates.slice(1).flatMap((one, below) => {
     if (!one.isAuthority) {

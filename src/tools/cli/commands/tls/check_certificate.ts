@@ -205,6 +205,7 @@ export function checkAuthorities(
   });
 }
 
+/** Checks that a private key belongs to one of the certificates. */
 export function checkKey(
   { publicKey }: PrivateKeyForms,
   certificates: readonly Certificate[],

@@ -51,7 +51,7 @@ export interface CertificateSpec extends CertificateSubject, Validity {
   readonly publicKey: Uint8Array;
 }
 
-/** Returns the key as PKCS #8 PEM. */
+/** Generates a private key, and returns it as PKCS #8 PEM. */
 export async function newPrivateKey(): Promise<string> {
   const { privateKey } = await crypto.subtle.generateKey(CURVE, true, ["sign", "verify"]);
   return pemOfKey(new Uint8Array(await crypto.subtle.exportKey("pkcs8", privateKey)));
@@ -70,7 +70,10 @@ export function createAuthority(
   return signSelf(key, { subject, algorithm: CURVE, validity });
 }
 
-/** The key and subject stay the same, so existing certificates remain valid. */
+/**
+ * Signs the CA's certificate again with a new validity. The key and subject stay the same, so
+ * existing certificates remain valid.
+ */
 export function renewAuthority(
   { certificate, key }: Authority,
   validity: Validity,

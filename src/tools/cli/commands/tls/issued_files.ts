@@ -158,6 +158,7 @@ async function updatedCaBundle(
   );
 }
 
+/** Creates or renews a CA, and writes its files. */
 export async function writeAuthority(
   files: UserFiles,
   cluster: string,
@@ -184,6 +185,7 @@ export async function writeAuthority(
   });
 }
 
+/** Issues or renews the certificate of a node or a client, and writes its files. */
 export async function writeCertificate(
   files: UserFiles,
   { ca, ...options }: IssueOptions & { readonly ca: string },

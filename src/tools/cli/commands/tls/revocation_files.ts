@@ -62,6 +62,7 @@ export function mergedListText(before: Revocations, added: Revocations): string 
   });
 }
 
+/** Adds a credential to the revocation lists of the CA and of the holders' directories. */
 export async function revoke(
   context: CommandContext,
   { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },

@@ -36,7 +36,10 @@ const FORMS_FIX = [
   'or pass an id: "key:" and 64 hexadecimal digits for a certificate, or the 32 digits of a token id',
 ];
 
-/** `what` is an id, a token, `-`, a path, or the name of a subdirectory of `ca`. */
+/**
+ * Identifies the credential to revoke. `what` is an id, a token, `-`, a path, or the name of a
+ * subdirectory of `ca`.
+ */
 export async function findCredential(
   { host }: CommandContext,
   { what, ca }: { readonly what: string; readonly ca: string },

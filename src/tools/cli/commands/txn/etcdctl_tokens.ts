@@ -67,7 +67,10 @@ export function splitStep(
   return words;
 }
 
-/** Ignores a trailing comment. Returns null if the line is malformed. */
+/**
+ * Splits an etcdctl comparison into its target, key, relation and operand. Ignores a trailing
+ * comment. Returns null if the line is malformed.
+ */
 export function splitCompare(line: string): CompareWords | null {
   const [opening, target] = /^(\w+)\([ \t]*/.exec(line) ?? [];
   if (opening === undefined || target === undefined) return null;

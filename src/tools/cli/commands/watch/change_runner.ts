@@ -26,7 +26,10 @@ export type ExecMode = (typeof EXEC_MODES)[number];
 /** The time between SIGTERM and SIGKILL. */
 const STOP_MS = 10_000;
 
-/** The command is not executable (126) or was not found (127), so a retry would not help. */
+/**
+ * True if the exit code means that the command is not executable (126) or was not found (127). A
+ * retry would then not help.
+ */
 export function isUnrunnable(exit: number): boolean {
   return exit === 126 || exit === 127;
 }
