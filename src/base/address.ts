@@ -21,7 +21,10 @@ export function splitAtPort(text: string): HostAndPort & { readonly isBracketed:
   return { host: match[1] ?? match[2] ?? "", port: Number(match[3]), isBracketed };
 }
 
-/** Returns null if the address is invalid. An IPv6 host must be in brackets. */
+/**
+ * Splits `HOST:PORT` into its host and port. Returns null if the address is invalid. An IPv6 host
+ * must be in brackets.
+ */
 export function splitAddress(address: Address): HostAndPort | null {
   const parts = splitAtPort(address);
   if (parts === null) return null;
@@ -30,11 +33,12 @@ export function splitAddress(address: Address): HostAndPort | null {
   return isHost && port >= 1 && port <= PORT_MAX ? { host, port } : null;
 }
 
-/** Returns the whole string if it has no port. */
+/** Returns the host of `HOST:PORT`, or the whole string if it has no port. */
 export function hostOf(address: string): string {
   return splitAtPort(address)?.host ?? address;
 }
 
+/** True if `text` has only characters that a host name may contain. An IPv4 address passes too. */
 export function isHostName(text: string): boolean {
   return /^[\w.-]+$/.test(text);
 }

@@ -25,10 +25,12 @@ export type Words = string | {
   readonly manualId?: "member" | "certificate";
 };
 
+/** Returns the wording of a text that is meant for users of the library. */
 export function libraryText(words: Words): string {
   return typeof words === "string" ? words : words.program;
 }
 
+/** Returns the wording of a text that is meant for users of the CLI. */
 export function cliText(words: Words): string {
   return typeof words === "string" ? words : words.command;
 }
@@ -140,7 +142,10 @@ export function emptyStartAdvice(
   }];
 }
 
-/** `raft tls issue` writes to a directory named `node-ID`, so each node id has its own paths. */
+/**
+ * Rewrites the paths in the `--tls-` flags so that they name the files of node `id`.
+ * `raft tls issue` writes to a directory named `node-ID`, so each node id has its own paths.
+ */
 export function tlsFlagsFor(id: number | string, flags: readonly string[]): string[] {
   return flags.map((flag, at) =>
     flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
@@ -154,13 +159,17 @@ export interface ConflictingMember {
   readonly isUp: boolean;
 }
 
+/** Describes where the member that already has the id is, and whether it is running. */
 export function describeConflict({ id, address, isUp }: ConflictingMember): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
 }
 
-/** `instance` is the id of the data directory of `holder`, if known. */
+/**
+ * Builds the error message for a node whose id is registered with another data directory.
+ * `instance` is the id of the data directory of `holder`, if known.
+ */
 export function idInUseMessage(holder: ConflictingMember, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
@@ -169,8 +178,8 @@ export function idInUseMessage(holder: ConflictingMember, instance = ""): string
 }
 
 /**
- * `member` is an address at which the cluster is reachable. The advice never suggests removing a
- * running node.
+ * Returns the advice for a node whose id is registered with another data directory. `member` is an
+ * address at which the cluster is reachable. The advice never suggests removing a running node.
  */
 export function idInUseFix(
   holder: ConflictingMember,

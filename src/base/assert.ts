@@ -44,7 +44,10 @@ function createAssertionError(message: string | (() => string), values: unknown[
   return new AssertionError(`Assertion failed: ${text}`);
 }
 
-/** Call this after a `switch`, so that the compiler checks that every case is handled. */
+/**
+ * Throws an `AssertionError`. Call this after a `switch`, so that the compiler checks that every
+ * case is handled.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable: value is ${JSON.stringify(value)}`);
 }

@@ -14,6 +14,7 @@ export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
+/** True if all bytes from `start` up to, but not including, `end` are zero. */
 export function isZero(bytes: Uint8Array, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if (bytes[at] !== 0) return false;
   return true;
@@ -29,16 +30,21 @@ export function joinBytes(parts: readonly Uint8Array[]): Bytes {
   return joined;
 }
 
+/** Reads a little-endian unsigned integer. */
 export function getUint32(bytes: Uint8Array, offset: number): number {
   return (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) |
     (bytes[offset + 3]! << 24)) >>> 0;
 }
 
-/** The caller must check that the result is at most `INTEGER_MAX`. */
+/**
+ * Reads a little-endian unsigned integer. The caller must check that the result is at most
+ * `INTEGER_MAX`.
+ */
 export function getUint64(bytes: Uint8Array, offset: number): number {
   return getUint32(bytes, offset) + getUint32(bytes, offset + 4) * TWO_POW_32;
 }
 
+/** Writes a little-endian unsigned integer. */
 export function putUint32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -46,7 +52,7 @@ export function putUint32(bytes: Uint8Array, offset: number, value: number): voi
   bytes[offset + 3] = value >>> 24;
 }
 
-/** `value` must be below 2^53. */
+/** Writes a little-endian unsigned integer. `value` must be below 2^53. */
 export function putUint64(bytes: Uint8Array, offset: number, value: number): void {
   putUint32(bytes, offset, value >>> 0);
   putUint32(bytes, offset + 4, Math.floor(value / TWO_POW_32));
@@ -73,7 +79,10 @@ export function plainBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Some files that were saved on Windows are UTF-16 with a byte order mark. */
+/**
+ * Decodes the content of a text file as UTF-8, or as UTF-16 if it starts with that byte order mark.
+ * Some files that were saved on Windows are UTF-16.
+ */
 export function decodeText(content: Uint8Array): string {
   const [first, second] = content;
   const encoding = first === 0xff && second === 0xfe

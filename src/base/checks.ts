@@ -29,7 +29,10 @@ export interface NumberRange {
   readonly isInteger?: boolean;
 }
 
-/** Also accepts a Uint8Array from another JavaScript realm, as some test runners create. */
+/**
+ * True if `value` is a Uint8Array, even one from another JavaScript realm, as some test runners
+ * create.
+ */
 export function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array ||
     Object.prototype.toString.call(value) === "[object Uint8Array]";
@@ -63,6 +66,7 @@ export function checkEnum(name: string, value: unknown, allowed: readonly string
   );
 }
 
+/** Throws an `InvalidRequestError` unless `value` is a non-negative integer. */
 export function checkIndex(name: string, value: unknown): void {
   checkNumber(name, value, { min: 0, isInteger: true });
 }
@@ -91,6 +95,10 @@ export function reportUnknownOptions(options: object, known: KnownOptions): void
   }
 }
 
+/**
+ * Validates `timeoutMs` and `signal`. With `known`, also reports the options that the call does not
+ * accept.
+ */
 export function checkOptions(
   options: { readonly timeoutMs?: number; readonly signal?: AbortSignal | undefined },
   known?: KnownOptions,
@@ -108,6 +116,7 @@ export function checkOptions(
   }
 }
 
+/** Throws an `InvalidRequestError` unless `value` is an object that has all the `methods`. */
 export function checkMethods(name: string, value: unknown, methods: readonly string[]): void {
   checkObject(name, value);
   for (const method of methods) {
@@ -122,6 +131,7 @@ export function checkBytes(name: string, value: unknown): void {
   if (!isBytes(value)) throw invalidArgument(name, value, "a Uint8Array");
 }
 
+/** Encodes a string as UTF-8. Returns bytes unchanged, and throws for any other value. */
 export function toBytes(value: BytesOrText): Uint8Array {
   if (typeof value === "string") return encodeShortAscii(value) ?? encoder.encode(value);
   if (isBytes(value)) return value;
@@ -157,6 +167,7 @@ export function copyBytes(name: string, value: Uint8Array): Bytes {
   return new Uint8Array(value);
 }
 
+/** Throws an `InvalidRequestError` unless `value` is a non-empty array. */
 export function checkList(name: string, value: unknown): void {
   if (!Array.isArray(value) || value.length === 0) {
     const found = Array.isArray(value) ? "it is empty" : describeValue(value);
@@ -178,6 +189,7 @@ function quote(word: string): string {
   return `"${word}"`;
 }
 
+/** Validates the options `consistency` and `maxAgeMs` of a read. */
 export function checkFreshness(
   freshness: { readonly consistency?: string; readonly maxAgeMs?: number },
 ): void {
@@ -186,7 +198,10 @@ export function checkFreshness(
   if (maxAgeMs !== undefined) checkNumber("maxAgeMs", maxAgeMs, { min: 0 });
 }
 
-/** Returns the changes with an omitted `address` or `instanceId` set to the empty string. */
+/**
+ * Validates the changes, and returns them with an omitted `address` or `instanceId` set to the
+ * empty string.
+ */
 export function checkMemberChanges(changes: readonly MemberChangeRequest[]): MemberChange[] {
   if (!Array.isArray(changes)) throw invalidArgument("changes", changes, "an array");
   return changes.map((change: MemberChangeRequest) => {

@@ -3,6 +3,7 @@ export function counted(count: number, what: string): string {
   return `${count} ${plural(count, what)}`;
 }
 
+/** Returns the noun `what` in the singular or plural, without the count. */
 export function plural(count: number, what: string): string {
   return count === 1 ? what : `${what.replace(/(?<![aeou])y$/, "ie")}s`;
 }

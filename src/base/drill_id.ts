@@ -12,7 +12,7 @@ import type { ClusterId } from "./types.ts";
 /** 48 bits, so that no other cluster id has this suffix by chance. */
 const DRILL_SUFFIX = "d2111d2111d2";
 
-/** Replaces the end of a random id with the mark. */
+/** Turns a random cluster id into the id of a drill, by replacing its end with the drill suffix. */
 export function toDrillId(randomId: ClusterId): ClusterId {
   return randomId.slice(0, -DRILL_SUFFIX.length) + DRILL_SUFFIX;
 }
@@ -21,7 +21,10 @@ export function isDrillId(clusterId: ClusterId): boolean {
   return clusterId.endsWith(DRILL_SUFFIX);
 }
 
-/** A cluster that is recovered from a drill is also a drill. */
+/**
+ * Returns the id for a recovered cluster. It is `randomId`, marked as a drill if the former cluster
+ * was a drill.
+ */
 export function recoveredClusterId(formerId: ClusterId, randomId: ClusterId): ClusterId {
   return isDrillId(formerId) ? toDrillId(randomId) : randomId;
 }

@@ -88,10 +88,12 @@ export function withCommandId(error: RaftError, commandId: Uint8Array): RaftErro
   return error;
 }
 
+/** Returns the message and the fix of an error, with their wordings for the library and the CLI. */
 export function errorText(error: Error & { readonly fix?: readonly string[] }): ErrorText {
   return errorTexts.get(error) ?? { message: error.message, fix: error.fix ?? [] };
 }
 
+/** Returns the steps that fix `error`, in the wording for users of the CLI. */
 export function cliFixLines(error: Error): string[] {
   return errorText(error).fix.map(cliText);
 }

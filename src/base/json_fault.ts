@@ -126,7 +126,10 @@ function findJsonFault(text: string): JsonFault | null {
   return { line: lineAt(text.trimEnd().length), reason };
 }
 
-/** `error` is what `JSON.parse` threw. Its message is the fallback. */
+/**
+ * Describes why `text` is not valid JSON, with the line number. `error` is what `JSON.parse` threw.
+ * Its message is the fallback.
+ */
 export function describeJsonFault(text: string, error: unknown): string {
   const fault = findJsonFault(text);
   if (fault !== null) return `line ${fault.line}: ${fault.reason}`;

@@ -32,25 +32,30 @@ export const UNKNOWN_QUERY = "The query cannot be decoded";
 
 export const NEWER_COMMAND = "This version of the program does not know the command";
 
+/** True if the message reports that the state machine cannot decode the query. */
 export function isUnknownQuery({ message }: { readonly message: string }): boolean {
   return message === UNKNOWN_QUERY;
 }
 
+/** True if the message reports that the command needs a newer release. */
 export function isNewerCommand({ message }: { readonly message: string }): boolean {
   return message === NEWER_COMMAND;
 }
 
 const CODE_FIXES: readonly string[] = [OTHER_CODE_FIX, TYPED_CODE_FIX];
 
+/** Returns the advice at the end of a warning about differing state machine code, if it has any. */
 export function otherCodeFixOf(warning: string): string | undefined {
   return CODE_FIXES.find((fix) => warning.endsWith(`; ${fix}`));
 }
 
+/** Removes the advice from the end of a warning about differing state machine code. */
 export function withoutOtherCodeFix(warning: string): string {
   const fix = otherCodeFixOf(warning);
   return fix === undefined ? warning : warning.slice(0, -`; ${fix}`.length);
 }
 
+/** True if `line` is advice about differing state machine code. */
 export function isOtherCodeFix(line: string): boolean {
   return CODE_FIXES.includes(line);
 }
@@ -90,10 +95,14 @@ function refusalCodeFromText(text: string, fragments: Fragments): RefusalCode | 
   return fragments.find(([fragment]) => text.includes(fragment))?.[1];
 }
 
+/**
+ * Derives the refusal code from the text of a rejected handshake, for a node that sends no codes.
+ */
 export function legacyHandshakeCode(reason: string): RefusalCode | undefined {
   return refusalCodeFromText(reason, HANDSHAKE_FRAGMENTS);
 }
 
+/** Derives the refusal code from an error message, for a node that sends no codes. */
 export function legacyErrorCode(message: string): RefusalCode | undefined {
   return STUCK_MESSAGE.test(message) ? "node_stuck" : refusalCodeFromText(message, ERROR_FRAGMENTS);
 }
@@ -103,6 +112,7 @@ export function legacyErrorArgs(message: string): readonly string[] | undefined 
   return STUCK_MESSAGE.exec(message)?.slice(1);
 }
 
+/** Derives the code of a wait reason from its text, for a node that sends no codes. */
 export function legacyWaitCode(reason: string): "unreachable" | undefined {
   return reason === UNREACHABLE_WAIT ? "unreachable" : undefined;
 }
@@ -121,7 +131,7 @@ export function withoutUninitializedPrefix(reason: string): string {
 /** Matches all text after the words "is stuck" or "are stuck" at the end of a sentence. */
 const STUCK_REASON = /(?<= (?:is|are) stuck)\. .*/s;
 
-/** A stuck node rejects requests with a message that quotes the reason. This replaces that part. */
+/** Replaces the reason that a stuck node quotes in the message with which it rejects requests. */
 export function replaceStuckReason(message: string, replacement: string): string {
   return message.replace(STUCK_REASON, replacement);
 }
@@ -135,6 +145,7 @@ export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
   return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
 }
 
+/** True if the error message reports that a snapshot has no SQL database. */
 export function isSnapshotWithoutSql(message: string): boolean {
   return message.includes("not contain a SQL");
 }
@@ -149,6 +160,7 @@ export function sqlLimitFlagOf(message: string): string | undefined {
   return /--sql-[a-z-]+/.exec(message)?.[0];
 }
 
+/** True if the error message mentions SQLite's `writable_schema`. */
 export function namesWritableSchema(message: string): boolean {
   return message.includes("writable_schema");
 }
@@ -169,6 +181,7 @@ export const NOTE_PREFIXES = {
   "other_cluster_suspected": "two clusters, perhaps: ",
 } as const satisfies Partial<Record<NoteCode, string>>;
 
+/** Removes the fixed text with which a status note of this code starts. */
 export function withoutNotePrefix(code: keyof typeof NOTE_PREFIXES, message: string): string {
   const prefix = NOTE_PREFIXES[code];
   return message.startsWith(prefix) ? message.slice(prefix.length) : message;
@@ -218,6 +231,7 @@ const QUORUM_STEPS: readonly (readonly [step: RegExp, replacement: string])[] = 
   ],
 ];
 
+/** Removes the advice that needs a quorum from the text of a note or an alarm. */
 export function withoutQuorumSteps(message: string): string {
   return QUORUM_STEPS.reduce((text, [step, instead]) => text.replace(step, instead), message);
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+/** Returns the result of `call`, or `fallback` if it throws. */
 export function orElse<Result, Fallback>(
   call: () => Result,
   fallback: Fallback,

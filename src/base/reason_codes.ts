@@ -89,11 +89,13 @@ export function codedReasonOf({ reasonCode, reasonArgs }: CodedReason): CodedRea
   return reasonArgs === undefined ? { reasonCode } : { reasonCode, reasonArgs };
 }
 
+/** True if the code reports a certificate or a CA that is outside its validity period. */
 export function isValidityCode(code: ReasonCode | undefined): boolean {
   return code === "certificate_not_yet_valid" || code === "certificate_expired" ||
     code === "authority_expired";
 }
 
+/** True if `error` or any of its causes has the reason code. */
 export function hasReasonCode(error: unknown, code: ReasonCode): boolean {
   if (!(error instanceof Error)) return false;
   return (error as CodedReason).reasonCode === code || hasReasonCode(error.cause, code);

@@ -32,7 +32,9 @@ export interface RecoveryRecord extends LostPeriod {
   readonly isAutomatic: boolean;
 }
 
-/** Equal for all records of one operation. */
+/**
+ * Returns a key that identifies a recovery operation. It is equal for all records of one operation.
+ */
 export function recoveryKey({ event, clusterId }: { event: string; clusterId?: unknown }): string {
   return `${event} ${clusterId}`;
 }
@@ -50,6 +52,7 @@ export function latestRecoveries(records: readonly RecoveryRecord[]): RecoveryRe
   return [...best.values()].sort((a, b) => a.timeMs - b.timeMs).slice(-RECOVERIES_KEPT);
 }
 
+/** Describes the period whose writes a restore has lost. */
 export function lostPeriodText({ lostFromMs = 0, lostToMs = 0 }: LostPeriod): string {
   const [from, to] = [lostFromMs, lostToMs].map((timeMs) => new Date(timeMs).toISOString());
   return `the restore has lost the writes between ${from} and ${to}, because no unbroken archive ` +

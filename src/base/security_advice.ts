@@ -2,7 +2,7 @@
 import { cliOnlyAdvice, shellQuote, type Words } from "./advice.ts";
 import { ANY_ID, type NodeId } from "./types.ts";
 
-/** Advice for a node whose certificate is invalid or was issued for another node. */
+/** Returns the advice for a node whose certificate is invalid or was issued for another node. */
 export function certificateFix(id: NodeId): Words {
   if (id === ANY_ID) return HOST_CERTIFICATE_FIX;
   const step = cliOnlyAdvice(
@@ -18,7 +18,7 @@ const HOST_CERTIFICATE_FIX: Words = cliOnlyAdvice(
   "raft tls host HOST",
 );
 
-/** `holder` is a node id or a host name. */
+/** Returns the CLI command that renews a certificate. `holder` is a node id or a host name. */
 export function renewalCommand(holder: NodeId | string): string {
   if (typeof holder === "string") return `raft tls host ${shellQuote(holder)} --renew`;
   return holder === ANY_ID ? renewalCommand("HOST") : `raft tls issue ${holder} --renew`;
@@ -29,16 +29,19 @@ export const MAKE_CERTIFICATES_FIX: Words = cliOnlyAdvice(
   "raft tls client NAME --role ROLE; for a node: raft tls issue ID --san HOST",
 );
 
+/** Returns the advice to renew the certificate of a node id or a host name. */
 export function certificateRenewalFix(holder: NodeId | string): string {
   return `renew it on the machine that has ca.key ("${renewalCommand(holder)}"); the node ` +
     "reloads the files automatically";
 }
 
+/** Returns the advice to check this machine's clock, with the time that it shows. */
 export function clockFix(nowMs: number): string {
   const time = `${new Date(nowMs).toISOString().slice(0, -5)}Z`;
   return `the clock of this machine may be wrong: it shows ${time}; correct it if necessary`;
 }
 
+/** Returns the advice for a certificate that has expired or is not yet valid. */
 export function certificateDatesFix(
   holder: NodeId | string,
   { hasExpired, isOfAuthority, nowMs }: {
@@ -82,6 +85,7 @@ export const NODES_WITHOUT_TLS_FIX: Words = {
   command: "restart the nodes with certificates: raft start --tls-dir DIR",
 };
 
+/** Returns the advice for a client that the access rules deny a key prefix. */
 export function grantAccessFix(
   { name, may }: { readonly name: string; readonly may: string },
 ): Words {
@@ -92,6 +96,9 @@ export function grantAccessFix(
   };
 }
 
+/**
+ * Returns the advice for a client that needs read access to all data, for an export or a backup.
+ */
 export function grantAllDataFix(name: string): Words {
   const why = "exports and backups need read access to both tables and keys: ask an operator to";
   return {
@@ -100,6 +107,7 @@ export function grantAllDataFix(name: string): Words {
   };
 }
 
+/** Returns the advice for a client that the access rules deny SQL. */
 export function grantSqlFix(name: string): Words {
   return {
     program: `ask an operator to use setAccess to grant KeyValueClient.SQL_PREFIX to "${name}"`,

@@ -21,6 +21,7 @@ export function withTlsFlags(text: string, flags: readonly string[] = TLS_PLACEH
   return text + flagsText(tlsFlagsFor(id, flags));
 }
 
+/** Returns the flags of `raft start` that select this kind of store. Only SQL needs any. */
 export function storeFlags(kind: MachineKind | undefined): readonly string[] {
   return kind === MachineKind.sql ? ["--store", "sql"] : [];
 }
@@ -30,6 +31,7 @@ export function isRescueCopy(path: string): boolean {
   return /(?:^|\/)raft-copy(?:-\d+)?\/*$/.test(path);
 }
 
+/** Returns `--pause-effects` if `path` is a rescue copy, and otherwise no flags. */
 export function rescueCopyFlags(path: string): readonly string[] {
   return isRescueCopy(path) ? ["--pause-effects"] : [];
 }

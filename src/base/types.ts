@@ -44,6 +44,7 @@ export type LeaderPriority = "low" | "normal" | "high";
 /** In ascending order. */
 export const LEADER_PRIORITIES: readonly LeaderPriority[] = ["low", "normal", "high"];
 
+/** True if `priority` is higher than `other`. */
 export function outranks(priority: LeaderPriority, other: LeaderPriority): boolean {
   return LEADER_PRIORITIES.indexOf(priority) > LEADER_PRIORITIES.indexOf(other);
 }
@@ -145,6 +146,7 @@ export function removalCause(configuration: Configuration, id: NodeId): Removal 
   return configuration.removedAutomatically?.includes(id) ? "automatic" : undefined;
 }
 
+/** Creates a configuration that has only these voters. */
 export function configurationOf(voters: readonly Member[], format: Format): Configuration {
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format };
 }

@@ -10,6 +10,7 @@ const TOKEN = /eyJhbGciOiJFUzI1NiIsInR5cCI6InJhZnQrand0In0[\w.-]*/g;
 /** A secret age key, which decrypts backups. */
 const BACKUP_KEY = /AGE-SECRET-KEY-[\w-]*/gi;
 
+/** Replaces each access token and each secret backup key in `text` with a placeholder. */
 export function redactTokens(text: string): string {
   return text.replace(TOKEN, "TOKEN").replace(BACKUP_KEY, "SECRET_KEY");
 }

@@ -12,8 +12,9 @@ export interface ExpiryOptions {
 }
 
 /**
- * Returns a function that cancels the timer. If the certificate has already expired, `onExpired` is
- * called synchronously, so that no request is handled first.
+ * Calls `onExpired` when the certificate expires. Returns a function that cancels the timer. If the
+ * certificate has already expired, `onExpired` is called synchronously, so that no request is
+ * handled first.
  */
 export function afterExpiry(
   { expiresAtMs }: Pick<PeerCertificate, "expiresAtMs">,

@@ -88,6 +88,7 @@ async function passesSelfTest(source: ChaChaSource): Promise<boolean> {
   return await cipher.open(nonce, sealed).then(() => false, () => true);
 }
 
+/** Returns the first ChaCha20-Poly1305 implementation that passes the self-test, or null. */
 export async function firstWorkingSource(
   sources: readonly ChaChaSource[],
 ): Promise<ChaChaSource | null> {
@@ -100,7 +101,10 @@ export async function firstWorkingSource(
 
 let selection: Promise<ChaChaSource | null> | undefined;
 
-/** The choice is final for the process, so a wrong tag never gets a second try. */
+/**
+ * Returns the ChaCha20-Poly1305 implementation of this process. Throws if none passes the
+ * self-test. The choice is final for the process, so a wrong tag never gets a second try.
+ */
 export async function selectedSource(): Promise<ChaChaSource> {
   const source = await (selection ??= firstWorkingSource(CHACHA_SOURCES));
   if (source === null) throw new Error("ChaCha20-Poly1305 fails its self-test on this runtime");

@@ -12,7 +12,7 @@ let nativeCrc32 = ifSupportsSeed(
   (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32,
 );
 
-/** Returns undefined if the function ignores its seed, as that of Bun 1.2 does. */
+/** Returns `candidate`, or undefined if it ignores its seed, as the function of Bun 1.2 does. */
 export function ifSupportsSeed(candidate: Crc32 | undefined): Crc32 | undefined {
   return candidate?.(Uint8Array.of(1, 2, 3, 4), 7) === 736_871_284 ? candidate : undefined;
 }
@@ -29,7 +29,10 @@ const SHORT_BYTES_MAX = 128;
 /** The slicing-by-8 table. Row N holds the contribution of a byte that N more bytes follow. */
 let table: Int32Array | null = null;
 
-/** The length of the range must be a multiple of 8 bytes. */
+/**
+ * Computes the CRC-32 of the bytes from `start` to `end`, with a fast path for short ranges. The
+ * length of the range must be a multiple of 8 bytes.
+ */
 export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
   const rows = table ??= makeCrc32Table();

@@ -36,7 +36,10 @@ export async function detectRuntime(): Promise<Runtime> {
 /** Shared by all clients of this process. */
 let network: Promise<Network> | null = null;
 
-/** Synchronously returns what a client needs. The network adapter is loaded on first use. */
+/**
+ * Returns the clock, random source and network that a client needs. The function is synchronous,
+ * because the network adapter is loaded on first use.
+ */
 export function detectDialingRuntime(): DialingRuntime {
   checkRuntimeVersion();
   return {
@@ -59,14 +62,17 @@ export async function detectCliRuntime(): Promise<DialingRuntime> {
   return { clock: new SystemClock(), random: new SystemRandom(), network };
 }
 
+/** Loads the adapter that can only read files. */
 export async function detectReadableFiles(): Promise<ReadableFiles> {
   return (await import("./shared/files/readable_files.ts")).readableFiles;
 }
 
+/** Loads the adapter for temporary files. */
 export async function detectTemporaryFiles(): Promise<TemporaryFiles> {
   return (await import("./shared/files/system_temporary_files.ts")).systemTemporaryFiles;
 }
 
+/** Loads the function that reports the memory and CPU usage of this process. */
 export async function detectProcessUsage(): Promise<() => ProcessUsage> {
   return (await import("./shared/process/process_usage.ts")).processUsage;
 }
@@ -81,9 +87,10 @@ async function loadNetwork(options = { exitsExplicitly: false }): Promise<Networ
 }
 
 /**
- * Returns undefined if the runtime cannot drain microtasks. Draining finishes promise chains of any
- * length. It also makes simulations about a third faster, and five times faster under the async
- * hooks of Node's test runner.
+ * Returns a way to run all pending microtasks synchronously. Returns undefined if the runtime
+ * cannot drain microtasks. Draining finishes promise chains of any length. It also makes
+ * simulations about a third faster, and five times faster under the async hooks of Node's test
+ * runner.
  */
 export async function detectMicrotaskDrain(): Promise<MicrotaskDrain | undefined> {
   if ("Deno" in globalThis) {

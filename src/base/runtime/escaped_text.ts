@@ -30,6 +30,9 @@ function utf8SequenceLength(byte: number): number {
   return byte < 0x80 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
 }
 
+/**
+ * Decodes UTF-8 without loss: each invalid byte becomes a lone surrogate, from U+DC80 to U+DCFF.
+ */
 export function escapeBytes(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text !== null) return text;
@@ -45,6 +48,7 @@ export function escapeBytes(bytes: Uint8Array): string {
   return characters.join("");
 }
 
+/** Reverses `escapeBytes`: encodes text as UTF-8, and turns each escape back into its byte. */
 export function unescapeBytes(text: string): Uint8Array {
   if (text.isWellFormed()) return encoder.encode(text);
   const chunks = text.split(escaped).map((chunk, position) =>
@@ -53,6 +57,9 @@ export function unescapeBytes(text: string): Uint8Array {
   return joinBytes(chunks);
 }
 
+/**
+ * True if `text` has a lone surrogate that is not an escaped byte, so its bytes cannot be restored.
+ */
 export function hasLostBytes(text: string): boolean {
   return !text.isWellFormed() &&
     !text.split(escaped).every((chunk, position) => position % 2 === 1 || chunk.isWellFormed());

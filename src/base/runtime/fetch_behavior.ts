@@ -22,7 +22,10 @@ export function canStreamWithLength({ name, version }: Pick<Runtime, "name" | "v
   return name === "node" || (name === "bun" && (major > 1 || minor >= 4));
 }
 
-/** The result is only for error messages, because the runtime selects the proxy itself. */
+/**
+ * Returns the proxy that the environment variables select for `url`, or null if there is none. The
+ * result is only for error messages, because the runtime selects the proxy itself.
+ */
 export function proxyFor(
   url: URL,
   { runtime, environment }: {

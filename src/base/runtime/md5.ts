@@ -11,7 +11,10 @@ import type { Clock } from "./runtime.ts";
 /** Bytes hashed per event loop iteration, because WebCrypto has no asynchronous MD5. */
 const SLICE_BYTES = 262_144;
 
-/** Returns null if the runtime forbids MD5, as it does in FIPS mode. */
+/**
+ * Returns the MD5 digest in base64, and yields to the event loop between slices. Returns null if
+ * the runtime forbids MD5, as it does in FIPS mode.
+ */
 export async function md5Base64(
   bytes: Uint8Array,
   clock: Pick<Clock, "defer">,

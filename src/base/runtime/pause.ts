@@ -5,7 +5,9 @@
  */
 import type { Clock } from "./runtime.ts";
 
-/** Never rejects, even if `signal` is aborted. */
+/**
+ * Waits for `delayMs`, or until `signal` is aborted. Never rejects, even if `signal` is aborted.
+ */
 export function pause(
   delayMs: number,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },

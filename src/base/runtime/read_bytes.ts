@@ -2,6 +2,7 @@
 import type { Bytes } from "../types.ts";
 import type { FileSystem } from "./runtime.ts";
 
+/** Reads the file at `path`, or only its first `max` bytes. */
 export async function readBytes(files: FileSystem, path: string, max = Infinity): Promise<Bytes> {
   const file = await files.open(path, "read");
   try {

@@ -386,6 +386,7 @@ export class NetworkError extends RaftError {
   }
 }
 
+/** Creates the error for a failure to listen, with the advice for its `code`. */
 export function listenError(code: string, message: string, options?: ErrorOptions): NetworkError {
   const fix = LISTEN_FIX.get(code);
   return new NetworkError(code, message, { ...options, fix: fix === undefined ? [] : [fix] });

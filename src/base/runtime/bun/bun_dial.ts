@@ -21,7 +21,10 @@ interface BunConnect {
   }): Promise<unknown>;
 }
 
-/** `dialCancelable` is used for TLS, and after the first abandoned attempt. */
+/**
+ * Returns a function that opens connections with Bun's native sockets. `dialCancelable` is used for
+ * TLS, and after the first abandoned attempt.
+ */
 export function nativeDialer(dialCancelable: DialAddress): DialAddress {
   const { Bun } = globalThis as unknown as { Bun: BunConnect };
   let hasAbandoned = false;

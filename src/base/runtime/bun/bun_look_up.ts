@@ -16,7 +16,10 @@ import { SystemClock } from "../system_clock.ts";
 
 const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;
 
-/** Call this only once per process, because the thread pool is process-wide. */
+/**
+ * Creates the function that resolves host names on Bun. Call this only once per process, because
+ * the thread pool is process-wide.
+ */
 export function createBunLookUp(version: string, systemLookUp: LookUp = lookUpBySystem): LookUp {
   return new NameResolver({
     clock: new SystemClock(),

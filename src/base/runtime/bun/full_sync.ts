@@ -20,6 +20,10 @@ const UNSUPPORTED: readonly string[] = [
   ...["ENOTSUP", "EOPNOTSUPP", "ENOTTY", "EINVAL", "ENOSYS", "ENODEV", "EBADF"],
 ];
 
+/**
+ * Returns a sync function for macOS that also flushes the drive's cache. It calls `fallback` if the
+ * file system supports neither `F_FULLFSYNC` nor `F_BARRIERFSYNC`.
+ */
 export function fullSync(
   threads: Pick<ControlThreads, "control">,
   fallback: SyncCall = fsync,

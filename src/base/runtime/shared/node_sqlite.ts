@@ -80,7 +80,10 @@ export function loadSqlite(): SqliteModule | null {
   return "setReturnArrays" in (sqlite?.StatementSync?.prototype ?? {}) ? sqlite! : null;
 }
 
-/** Rows are arrays, because column names can repeat. Integers are bigints. */
+/**
+ * Prepares a SQLite statement. Its rows are arrays, because column names can repeat. Integers are
+ * bigints.
+ */
 export function prepareNative(database: NativeDatabase, sql: string): NativeStatement {
   const statement = database.prepare(sql);
   statement.setReadBigInts(true);

@@ -83,6 +83,7 @@ export class SocketNetwork implements Network {
   }
 }
 
+/** Validates the certificates and the key, and returns facts about them, such as their expiry. */
 export async function examineTls(
   tls: TlsOptions,
   holder: "client" | "node" = "client",

@@ -92,7 +92,10 @@ function describeSystemError(error: unknown): string {
   return text.includes(code) || code.startsWith("ETLS") ? text : `${text} (${code})`;
 }
 
-/** `what` starts the message, for example `Cannot connect to "10.0.0.1:7000"`. */
+/**
+ * Converts a thrown value to a `NetworkError`. `what` starts the message, for example
+ * `Cannot connect to "10.0.0.1:7000"`.
+ */
 export function networkError(what: string, error: unknown): NetworkError {
   if (error instanceof NetworkError) return error;
   const code = systemErrorCode(error);
@@ -125,6 +128,7 @@ function lacksInodes(path: string, error: unknown): boolean {
   }
 }
 
+/** Converts a thrown value to a `FileError` with the message `Cannot VERB "PATH": …`. */
 export function fileError({ verb, path, error }: {
   readonly verb: string;
   readonly path: string;
@@ -139,6 +143,7 @@ export function fileError({ verb, path, error }: {
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }
 
+/** Runs `call`, and converts anything that it throws to a `FileError`. */
 export async function withFileError<Result>(
   what: { readonly verb: string; readonly path: string },
   call: () => Promise<Result>,

@@ -20,6 +20,10 @@ export function isWorkingDirectoryGone(): boolean {
 /** A deletion after startup causes normal "not found" errors. */
 const wasGoneAtStart = isWorkingDirectoryGone();
 
+/**
+ * Throws a `FileError` if `path` is relative and the working directory was deleted before the
+ * start.
+ */
 export function checkPathResolvable(path: string): void {
   if (!wasGoneAtStart || paths.isAbsolute(path) || !isWorkingDirectoryGone()) return;
   const reason = "the path is relative, and the working directory was deleted";

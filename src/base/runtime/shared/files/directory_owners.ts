@@ -21,7 +21,9 @@ const WRITE = 0o2;
 /** The write permission bits for group and others. */
 const SHARED = 0o022;
 
-/** Implements `FileSystem.owners`. */
+/**
+ * Returns the owners of a directory and of the wanted files in it. Implements `FileSystem.owners`.
+ */
 export async function readOwners(
   path: string,
   isWanted: (name: string) => boolean,

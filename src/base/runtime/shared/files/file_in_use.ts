@@ -51,7 +51,10 @@ function throwUnlessRetryable(access: FileAccess, error: unknown, waitedMs: numb
   throw new FileInUseError("EBUSY", path, message, { cause: error });
 }
 
-/** Rejects with a `FileInUseError` if the file stays in use. Other errors pass unchanged. */
+/**
+ * Runs `call`, and retries it for a limited time while another program has the file open. Rejects
+ * with a `FileInUseError` if the file stays in use. Other errors pass unchanged.
+ */
 export async function retryWhileInUse<Result>(
   access: FileAccess,
   call: () => Promise<Result>,

@@ -90,8 +90,9 @@ export interface KernelLock {
 }
 
 /**
- * `lock` is a non-blocking flock call. It returns true if it acquired the lock, false if the file
- * is already locked, and null if the result is unknown.
+ * Builds a `KernelLock` that opens the file and locks its descriptor. `lock` is a non-blocking
+ * flock call. It returns true if it acquired the lock, false if the file is already locked, and
+ * null if the result is unknown.
  */
 export function lockByDescriptor(
   lock: (descriptor: number, kind: "exclusive" | "shared") => boolean | null,
@@ -155,7 +156,10 @@ export interface HeldFileLock {
   release(): void;
 }
 
-/** Rejects with a `LockedError` or a `FileError`. */
+/**
+ * Acquires the lock file at `path` for this process, without waiting. Rejects with a `LockedError`
+ * or a `FileError`.
+ */
 export async function acquireFileLock(
   path: string,
   kernelLock: KernelLock | null,
@@ -164,6 +168,7 @@ export async function acquireFileLock(
   return { release: async () => held.release() };
 }
 
+/** Acquires the lock file at `path` for `contender`. Throws a `LockedError` or a `FileError`. */
 export function takeFileLock(path: string, contender: LockContender): HeldFileLock {
   try {
     return new LockAttempt(path, contender).acquire();
@@ -194,7 +199,10 @@ async function createOwnContender(
   return await isHeld ? starter : { ...starter, closedSocket: socket };
 }
 
-/** Returns null if the lock is free. Rejects with a `FileError`. */
+/**
+ * Returns the process that holds the lock file at `path`. Returns null if the lock is free. Rejects
+ * with a `FileError`.
+ */
 export async function findLockHolder(
   path: string,
   kernelLock: KernelLock | null,

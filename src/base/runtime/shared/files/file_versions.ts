@@ -13,7 +13,10 @@ export interface FileVersion {
   readonly mtimeMs: number;
 }
 
-/** Follows a symbolic link, appends each suffix to its target, and lists the files that exist. */
+/**
+ * Returns the size and modification time of each file that exists at the real path of `named` plus
+ * one of the suffixes.
+ */
 export function fileVersions(named: string, suffixes: readonly string[]): Promise<FileVersion[]> {
   return withFileError({ verb: "read", path: named }, async () => {
     const target = await fs.promises.realpath(named);

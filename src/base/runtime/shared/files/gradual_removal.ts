@@ -29,7 +29,10 @@ export interface GradualRemoval {
   readonly isOnlyDescriptor: (descriptor: number) => boolean;
 }
 
-/** Resolves after the last step, so that the caller can use the freed space. */
+/**
+ * Deletes a file, and frees the space of a large one in steps. Resolves after the last step, so
+ * that the caller can use the freed space.
+ */
 export async function removeGradually(path: string, removal: GradualRemoval): Promise<void> {
   const file = await openIfSuitable(path).catch(() => null);
   if (file === null) return await removal.unlink();

@@ -29,13 +29,19 @@ function pipePath(name: string): string {
   return `\\\\.\\pipe\\${name}`;
 }
 
-/** Returns a function that closes the pipe, or null if it cannot be created. */
+/**
+ * Listens on a named pipe, to show other processes that this one holds a lock. Returns a function
+ * that closes the pipe, or null if it cannot be created.
+ */
 export function holdPipe(name: string): (() => void) | null {
   const server = listenAt(pipePath(name));
   return server && (() => server.close());
 }
 
-/** Also resolves to true if the result cannot be determined. */
+/**
+ * True if a process listens on the named pipe. Also resolves to true if the result cannot be
+ * determined.
+ */
 export function isPipeHeld(name: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect({ path: pipePath(name) });

@@ -58,6 +58,7 @@ export interface ProcessIdentity {
   readonly pidNamespace: string | null;
 }
 
+/** Returns the pid, start time, boot id and pid namespace that identify this process. */
 export function ownIdentity(): ProcessIdentity {
   const pid = process.pid;
   const stat = readProcStat(pid);
@@ -70,8 +71,9 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * A process in another pid namespace cannot be inspected. It counts as exited, because a replaced
- * container is far more common than a concurrent one. Callers check flock first.
+ * True if the process `other` is still running. A process in another pid namespace cannot be
+ * inspected. It counts as exited, because a replaced container is far more common than a concurrent
+ * one. Callers check flock first.
  */
 export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (areKnownToDiffer(other.bootId, own.bootId)) return false;
@@ -115,7 +117,10 @@ const PATH_BYTES_MAX = 100;
 /** The connection errors that prove that no process is listening on the socket. */
 const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
-/** Returns a server that closes every connection, or null if it cannot listen. */
+/**
+ * Listens on the socket or pipe at `path`. Returns a server that closes every connection, or null
+ * if it cannot listen.
+ */
 export function listenAt(path: string): net.Server | null {
   const server = net.createServer((socket) => socket.destroy());
   server.on("error", () => {});
@@ -131,7 +136,10 @@ export function listenAt(path: string): net.Server | null {
   return server;
 }
 
-/** Returns a function that closes and removes the socket, or null if it cannot be created. */
+/**
+ * Listens on a Unix socket, to show other processes that this one holds a lock. Returns a function
+ * that closes and removes the socket, or null if it cannot be created.
+ */
 export function holdSocket(path: string): (() => void) | null {
   const short = shortenSocketPath(path);
   if (short === null) return null;
@@ -147,7 +155,10 @@ export function holdSocket(path: string): (() => void) | null {
   };
 }
 
-/** Also resolves to true if the result cannot be determined. */
+/**
+ * True if a process listens on the Unix socket. Also resolves to true if the result cannot be
+ * determined.
+ */
 export function isSocketHeld(path: string): Promise<boolean> {
   const short = shortenSocketPath(path);
   if (short === null) return Promise.resolve(true);

@@ -62,6 +62,7 @@ export async function createFile(
   }
 }
 
+/** Creates a new file and returns its descriptor, like `createFile`, but synchronously. */
 export function createFileSync(path: string, mode: number): number {
   const folder = OwnedFolder.parentOf(path);
   if (folder === null) return fs.openSync(path, NEW_FILE, mode);

@@ -14,7 +14,10 @@ interface DenoPermissions {
   readonly permissions: { querySync(what: { name: "sys"; kind?: string }): { state: string } };
 }
 
-/** Returns the effective ids, or null on Windows and on Deno without the `sys` permission. */
+/**
+ * Returns the effective user and group ids of this process, or null on Windows and on Deno without
+ * the `sys` permission.
+ */
 export function thisUser(): FileOwner | null {
   const permissions = (globalThis as { Deno?: DenoPermissions }).Deno?.permissions;
   if (permissions !== undefined && permissions.querySync({ name: "sys" }).state !== "granted") {
@@ -27,8 +30,8 @@ export function thisUser(): FileOwner | null {
 let isCapable: boolean | undefined;
 
 /**
- * True for root with its usual capabilities. Also true if the user is unknown: the caller then
- * checks the owner of a new file.
+ * True if this process may change the owner of a file, as root with its usual capabilities may.
+ * Also true if the user is unknown: the caller then checks the owner of a new file.
  */
 export function mayChown(): boolean {
   if (process.platform === "win32") return false;

@@ -25,8 +25,9 @@ const KEPT_COMMENTS = /\/\*![^]*?\*\/|\/\/!.*\n/g;
 const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
 
 /**
- * On Bun, the checksum covers the bundled code without comments, types or whitespace, and may
- * differ between Bun versions. Otherwise, or if bundling fails, it covers the source text.
+ * Computes a checksum of a user's module and its local imports. On Bun, the checksum covers the
+ * bundled code without comments, types or whitespace, and may differ between Bun versions.
+ * Otherwise, or if bundling fails, it covers the source text.
  */
 export async function checksumModule(
   { path, libraryName }: UserModuleOptions,

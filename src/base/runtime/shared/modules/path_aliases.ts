@@ -49,6 +49,7 @@ export const PATH_ALIAS_PLUGIN = {
   },
 };
 
+/** Makes Bun resolve the path aliases of tsconfig.json in the user's module at `entry`. */
 export function supportPathAliases(entry: string): void {
   if (entryFile === undefined) Reflect.get(globalThis, "Bun").plugin(PATH_ALIAS_PLUGIN);
   entryFile = loadedPathOf(entry);
@@ -59,12 +60,18 @@ export function tsconfigOf(importer: string): Tsconfig {
   return new Tsconfig(importer, entryFile);
 }
 
-/** Returns the warnings about all modules that this process has loaded, without duplicates. */
+/**
+ * Returns the warnings about ignored path aliases in all modules that this process has loaded,
+ * without duplicates.
+ */
 export function ignoredAliasWarnings(): string[] {
   return [...aliasWarnings];
 }
 
-/** False for the files of installed packages, and for those inside the binary. */
+/**
+ * True if `path` is an absolute path to one of the user's own files. False for the files of
+ * installed packages, and for those inside the binary.
+ */
 export function isLocalFile(path: string): boolean {
   return isAbsolute(path) && !/[/\\](?:node_modules|\$bunfs|~BUN)[/\\]/.test(path);
 }

@@ -33,8 +33,8 @@ interface SpawnOptions {
 }
 
 /**
- * Call this first in each process of the trimmed binary. If the process has a hidden argument, this
- * starts the requested code and returns true. The caller must then not run the CLI.
+ * Runs the script or forked module that a hidden argument requests, and returns true if there was
+ * one. The caller must then not run the CLI. Call this first in each process of the trimmed binary.
  */
 export function startTrimmedBinary(): boolean {
   needsForkSupport = true;

@@ -21,8 +21,9 @@ interface BunPlugins {
 }
 
 /**
- * On Bun, an import of `libraryName` or of its entry `client` resolves to the running copy of this
- * library. On Node and Deno it resolves to the installed package.
+ * Imports the user's module at `path`, and returns its exports. On Bun, an import of `libraryName`
+ * or of its entry `client` resolves to the running copy of this library. On Node and Deno it
+ * resolves to the installed package.
  */
 export async function importUserModule(
   { path, libraryName, loadLibrary, copy }: UserModuleOptions,

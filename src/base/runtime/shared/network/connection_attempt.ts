@@ -14,12 +14,15 @@ interface AttemptOutcome {
   failed(error: unknown): void;
 }
 
-/** The start of every error message about a connection attempt. */
+/** Returns the start of every error message about a connection attempt. */
 export function connectErrorPrefix({ host, port }: ConnectOptions): string {
   return `Cannot connect to "${joinAddress({ host, port })}"`;
 }
 
-/** `start` begins the attempt, and returns a function that cancels it. */
+/**
+ * Runs one connection attempt, and cancels it after the timeout or if the signal is aborted.
+ * `start` begins the attempt, and returns a function that cancels it.
+ */
 export function superviseAttempt(
   options: ConnectOptions,
   start: (outcome: AttemptOutcome) => () => void,

@@ -109,7 +109,10 @@ export class StalledConnections {
 
 export const acceptedConnections = new StalledConnections();
 
-/** The caller must remove the result from `acceptedConnections` after the socket has closed. */
+/**
+ * Registers an accepted connection, so that it is closed if it stalls. The caller must remove the
+ * result from `acceptedConnections` after the socket has closed.
+ */
 export function watchForStall(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
   stream: Pick<ByteStream, "writeBufferedBytes" | "destroy">,
@@ -155,7 +158,10 @@ function isStalled(last: ConnectionSample, now: Omit<ConnectionSample, "sinceMs"
     now.writtenBytes === last.writtenBytes;
 }
 
-/** Returns an empty string on systems without these tables. */
+/**
+ * Returns the text of the kernel's TCP connection tables, or an empty string on systems without
+ * them.
+ */
 export async function readConnectionTables(): Promise<string> {
   const tables = await Promise.all(
     TABLES.map((path) => fs.promises.readFile(path, "utf8").catch(() => "")),

@@ -34,6 +34,7 @@ const SYSTEM: NameSources = {
   readHostsFile: () => fs.promises.readFile("/etc/hosts", "utf8"),
 };
 
+/** Resolves a host name to its IP addresses with the operating system's resolver. */
 export async function lookUpBySystem(
   host: string,
   sources: NameSources = SYSTEM,

@@ -12,6 +12,7 @@ import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 /** The port number does not matter, because `findSourceAddress` sends no packets. */
 const DISCARD_PORT = 9;
 
+/** Returns the `Routes` of this machine, which resolve host names and find source addresses. */
 export function systemRoutes(lookUp: LookUp): Routes {
   return {
     lookUp: (host) => resolveHost(host, lookUp),

@@ -50,6 +50,7 @@ const LOCK_NONBLOCKING = 4;
 /** `int flock(int fd, int operation)` */
 let flock: ForeignFunction | null | undefined;
 
+/** Loads a file lock that uses `flock`. Returns null if that function is not available. */
 export async function loadBunKernelLock(): Promise<KernelLock | null> {
   if (flock === undefined) flock = loadBunFunction("flock", ["int", "int"]);
   const lock = flock;
@@ -83,7 +84,10 @@ const MODE_EXTEND = 0;
 /** `int fallocate(int fd, int mode, off_t offset, off_t len)` */
 let fallocate: ForeignFunction | null | undefined;
 
-/** Returns false on failure, and on platforms other than Linux. */
+/**
+ * Allocates disk space for the first `bytes` of a file, with `fallocate`. Returns false on failure,
+ * and on platforms other than Linux.
+ */
 export async function preallocateOnBun(descriptor: number, bytes: number): Promise<boolean> {
   if (fallocate === undefined) {
     fallocate = loadBunFunction("fallocate", ["int", "int", "i64", "i64"]);
@@ -100,6 +104,7 @@ const POSIX_FADV_DONTNEED = 4;
  */
 let advise: ForeignFunction | null | undefined;
 
+/** Advises the kernel to drop a range of a file from the page cache. */
 export function dropPagesOnBun(descriptor: number, start: number, bytes: number): void {
   if (advise === undefined) {
     advise = loadBunFunction("posix_fadvise", ["int", "i64", "i64", "int"]);
@@ -117,7 +122,10 @@ const SIGURG = 23;
 /** `int fcntl(int fd, int command, int argument)` */
 let fcntl: ForeignFunction | null | undefined;
 
-/** Linux grants a write lease only if no other descriptor or mapping refers to the file. */
+/**
+ * True if nothing else has the file open. Linux grants a write lease only if no other descriptor or
+ * mapping refers to the file.
+ */
 export function isOnlyDescriptorOnLinux(descriptor: number): boolean {
   if (fcntl === undefined) fcntl = loadBunFunction("fcntl", ["int", "int", "int"]);
   // An open during the lease signals this process. SIGURG is ignored, but SIGIO would end it.

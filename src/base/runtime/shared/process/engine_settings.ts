@@ -130,8 +130,9 @@ export function applyEngineSettings(): void {
 }
 
 /**
- * A long-running process restores the thresholds immediately, because a function that first runs
- * with raised thresholds would keep them.
+ * Restores the normal JIT thresholds in the compiled binary, which starts with raised ones. A short
+ * command does so after a delay. A long-running process restores the thresholds immediately,
+ * because a function that first runs with raised thresholds would keep them.
  */
 export function restoreJitThresholds(isLongRunning: boolean = isLongRunningCommand()): void {
   if (!isCompiledBinary()) return;

@@ -31,6 +31,7 @@ function markLostBytes(arg: string): string {
   return arg.replaceAll(REPLACEMENT, LOST_BYTES);
 }
 
+/** True if an argument or an environment variable of this process may not be valid UTF-8. */
 export function hasInvalidUtf8(): boolean {
   return process.argv.some((arg) => arg.includes(REPLACEMENT)) ||
     nonUtf8VariableNames().length > 0;
@@ -42,6 +43,10 @@ function nonUtf8VariableNames(): string[] {
   );
 }
 
+/**
+ * Returns the command-line arguments, with invalid UTF-8 escaped instead of replaced, if the system
+ * allows it.
+ */
 export function exactArguments(): readonly string[] {
   const args = process.argv.slice(2);
   if (!args.some((arg) => arg.includes(REPLACEMENT))) return args;
@@ -51,6 +56,10 @@ export function exactArguments(): readonly string[] {
   );
 }
 
+/**
+ * Returns the environment variables, with invalid UTF-8 escaped instead of replaced, if the system
+ * allows it.
+ */
 export function exactEnvironment(): Environment {
   const names = nonUtf8VariableNames();
   if (names.length === 0) return process.env;

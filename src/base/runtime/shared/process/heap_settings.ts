@@ -47,14 +47,17 @@ const SMALL: Readonly<Record<string, string>> = Object.fromEntries([
   ["MIMALLOC_PURGE_HOLES", "1"],
 ]);
 
-/** Ignores the configuration file, which is read only after the runtime has started. */
+/**
+ * True if the arguments or the environment select the SQL store. Ignores the configuration file,
+ * which is read only after the runtime has started.
+ */
 export function usesSqlStore(args: readonly string[], environment: Environment): boolean {
   return environment["RAFT_STORE"] === "sql" || /--store[= ]sql\b/.test(args.join(" "));
 }
 
 /**
- * False if the node may run SQL or a custom state machine. That includes any node with a
- * configuration file.
+ * True if the node certainly runs the key-value store. False if it may run SQL or a custom state
+ * machine. That includes any node with a configuration file.
  */
 export function usesBuiltInStore(
   args: readonly string[],
@@ -65,7 +68,10 @@ export function usesBuiltInStore(
   return !args.some((argument) => /^--(state-machine|config)(=|$)/.test(argument));
 }
 
-/** `memoryBytes` is the memory limit, or 0 if it is unknown. */
+/**
+ * Returns the environment variables that tune the JavaScript engine's heap for a node.
+ * `memoryBytes` is the memory limit, or 0 if it is unknown.
+ */
 export function heapSettings(
   memoryBytes: number,
   isBuiltInStore = false,

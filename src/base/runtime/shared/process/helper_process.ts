@@ -19,6 +19,7 @@ import { environmentWithUptime } from "./uptime_clock.ts";
 const FROM_HELPER = 3;
 const TO_HELPER = 4;
 
+/** Starts a helper process, with a pipe to it in each direction. */
 export function startSystemHelper(
   [program = "", ...firstArgs]: readonly string[],
   args: readonly string[],
@@ -54,6 +55,7 @@ export function startSystemHelper(
   };
 }
 
+/** Opens the pipe from a helper process to the parent that started it. */
 export function openParentPipe(): HelperPipe {
   return {
     write(text): void {

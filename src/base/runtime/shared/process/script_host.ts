@@ -36,7 +36,7 @@ const WATCHDOG = `
     process.kill(process.pid, "SIGKILL");
   }`;
 
-/** The parent receives `reason`. */
+/** Writes `reason` to standard error, where the parent receives it, and kills this process. */
 export function abort(reason: unknown): never {
   try {
     fs.writeSync(2, String(reason));
@@ -59,6 +59,7 @@ export function guardProcess(bytesMax: number, message: string): void {
   new Worker(WATCHDOG, { eval: true, workerData }).on("error", abort);
 }
 
+/** Blocks the thread for `durationMs`. */
 export function sleep(durationMs: number): void {
   Atomics.wait(flags, 1, 0, durationMs);
 }
@@ -76,7 +77,10 @@ function retrySystemCall(systemCall: () => number): number {
   }
 }
 
-/** Passes on the bytes from the parent. A chunk is valid only during the call. */
+/**
+ * Calls `receive` with each chunk of bytes that the parent process sends. A chunk is valid only
+ * during the call.
+ */
 export function serveInput(receive: (chunk: Uint8Array) => void): void {
   const buffer = new Uint8Array(256 * 1024);
   const serve = (): void => {
@@ -93,6 +97,7 @@ export function serveInput(receive: (chunk: Uint8Array) => void): void {
   serve();
 }
 
+/** Sends `bytes` to the parent process, and blocks until all are written. */
 export function writeOutput(bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
     at += retrySystemCall(() => fs.writeSync(output, bytes, at, bytes.length - at));

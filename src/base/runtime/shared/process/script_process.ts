@@ -93,7 +93,7 @@ function scriptVariables(script: string): Record<string, string> {
   return { ...parts, SCRIPT: `eval(${joined})` };
 }
 
-/** Never throws. A failure to start is reported to `onExit`. */
+/** Runs `script` in a child process. Never throws. A failure to start is reported to `onExit`. */
 export function startScript(script: string, options: ScriptOptions): ScriptProcess {
   try {
     return spawnScript(script, options);

@@ -10,7 +10,7 @@ import { loadBunFunction } from "./bun_system_calls.ts";
 
 const PROGRAM_TIMEOUT_MS = 2_000;
 
-/** Failures, such as a missing socket, are ignored. */
+/** Sends a state such as `READY=1` to systemd. Failures, such as a missing socket, are ignored. */
 export async function notifyServiceManager(socketPath: string, state: string): Promise<void> {
   if ("Bun" in globalThis && sendDatagramOnBun(socketPath, state)) return;
   // `systemd-notify` is installed with systemd, and notifies on behalf of its parent process.

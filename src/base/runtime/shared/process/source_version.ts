@@ -6,7 +6,10 @@
 import { orElse } from "../../../or_else.ts";
 import { fs } from "../../lazy_builtins.ts";
 
-/** Reads the package.json next to `entryUrl`. A copy of the sources may lack that file. */
+/**
+ * Returns the version in the package.json next to `entryUrl`. A copy of the sources may lack that
+ * file.
+ */
 export function sourceVersion(entryUrl: string): string {
   const readManifest = (): { version?: string } =>
     JSON.parse(fs.readFileSync(new URL("package.json", entryUrl), "utf8"));

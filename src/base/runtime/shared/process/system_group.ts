@@ -25,6 +25,7 @@ import { rejectBatchFile, windowsGroup, withBatchFileAdvice } from "./windows_gr
 /** The environment variable that marks an interactive child and its descendants. */
 const MARK = "RAFT_CHILD_OF";
 
+/** True if this process runs at a terminal that its child processes should share. */
 export function isAtTerminal(): boolean {
   // A detached process on Windows has no console, so it cannot even write to the terminal.
   if (isWindows()) return isatty(0) || isatty(1) || isatty(2);
@@ -115,6 +116,7 @@ function sendSignal(pid: number, signal: SignalName | 0): "sent" | "refused" | "
   }
 }
 
+/** Sends a signal to all processes of the group that `startSystemGroup` gave this id. */
 export function signalGroup(id: string, signal: SignalName): void {
   if (id === "") return;
   const group = Number(id);
@@ -136,6 +138,7 @@ function startError(program: string, error: unknown): Error {
   return isWindows() ? withBatchFileAdvice(failure) : failure;
 }
 
+/** Starts a command so that it can be signaled together with all processes that it starts. */
 export function startSystemGroup(options: GroupOptions): ProcessGroup {
   const { command: [program = "", ...args], environment, input } = options;
   const isAttached = input === "inherit" && isAtTerminal();

@@ -9,6 +9,7 @@
  */
 import process from "node:process";
 
+/** Makes Bun print an uncaught exception and exit with code 1. Does nothing on other runtimes. */
 export function exitOnUncaughtErrors(): void {
   if (process.versions["bun"] === undefined) return;
   process.on("uncaughtException", (error) => {

@@ -17,8 +17,9 @@ const STOP_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIG
 const TASKKILL_TIMEOUT_MS = 30_000;
 
 /**
- * Some runtimes would run a batch file in a shell, which interprets characters such as `&` in the
- * arguments. A batch file is therefore rejected on all runtimes.
+ * Throws if `program` is a Windows batch file. Some runtimes would run it in a shell, which
+ * interprets characters such as `&` in the arguments. A batch file is therefore rejected on all
+ * runtimes.
  */
 export function rejectBatchFile(program: string): void {
   if (!/\.(?:cmd|bat)$/i.test(program)) return;
@@ -50,6 +51,7 @@ function killTree(child: ChildProcess): void {
   child.kill("SIGKILL");
 }
 
+/** Wraps a child process on Windows as a `ProcessGroup`. A stop signal kills its process tree. */
 export function windowsGroup(child: ChildProcess, ended: Promise<number>): ProcessGroup {
   // A child has no pid if it failed to start.
   const isAlive = (): boolean =>

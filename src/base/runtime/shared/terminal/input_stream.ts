@@ -14,6 +14,9 @@ import { isWorkingDirectoryGone } from "../working_directory.ts";
 
 let isInputOpen = false;
 
+/**
+ * Returns `process.stdin`. On Bun, it also opens a terminal if the working directory was deleted.
+ */
 export function inputStream(): typeof process.stdin {
   const isStuck = !isInputOpen && isatty(0) && isWorkingDirectoryGone();
   isInputOpen = true;

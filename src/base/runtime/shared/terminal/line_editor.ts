@@ -13,7 +13,10 @@ import { inputStream } from "./input_stream.ts";
 
 const HISTORY_NAME = ".raft_history";
 
-/** Standard input and standard output must be a terminal. */
+/**
+ * Opens an interactive prompt with history and completion. Standard input and standard output must
+ * be a terminal.
+ */
 export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
   let isClosed = false;
   const history = new HistoryFile(join(homedir(), options.historyName ?? HISTORY_NAME));

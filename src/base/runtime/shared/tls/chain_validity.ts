@@ -24,7 +24,10 @@ export interface ChainOptions {
   readonly nowMs: number;
 }
 
-/** `chain` holds DER certificates, leaf first. Returns null if it reaches no trusted CA. */
+/**
+ * Returns the period in which a certificate chain is valid. `chain` holds DER certificates, leaf
+ * first. Returns null if it reaches no trusted CA.
+ */
 export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
@@ -57,6 +60,7 @@ export function chainValidity(
   return own === undefined ? null : validityOf(own);
 }
 
+/** True if the certificate is its own issuer. */
 export function isRoot({ subject, issuer }: X509Certificate): boolean {
   return subject === issuer;
 }

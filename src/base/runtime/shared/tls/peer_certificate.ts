@@ -44,6 +44,7 @@ const ANY_USE = "85,29,37,0";
 /** `listener` is the TLS server, and `dialer` is the TLS client. */
 export type TlsSide = keyof typeof USES;
 
+/** Extracts the names, key usage, expiry and revocation ids from a peer's certificate. */
 export function readPeerCertificate(
   certificate: Pick<RawCertificate, "subject" | "valid_to" | "raw">,
 ): PeerCertificate {
@@ -73,6 +74,7 @@ export function revocationIds(certificate: Uint8Array): [keyId: string, serial: 
   return [keyIdOf(certificate), serial.padStart(serial.length > 32 ? 40 : 32, "0")];
 }
 
+/** Returns `key:` and the SHA-256 digest of the public key of a DER certificate. */
 export function keyIdOf(certificate: Uint8Array): string {
   const publicKey = signedFieldsWithoutVersion(certificate)[PUBLIC_KEY_FIELD]?.encoded ?? "";
   return `key:${createHash("sha256").update(publicKey).digest("hex")}`;

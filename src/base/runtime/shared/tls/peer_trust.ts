@@ -22,6 +22,7 @@ export interface PeerVerification {
 const verifications = new WeakMap<PeerCertificate, PeerVerification>();
 const identities = new WeakMap<X509Certificate, string>();
 
+/** Remembers how a peer was verified, so that `createTrustCheck` can check it against other CAs. */
 export function recordVerification(peer: PeerCertificate, verification: PeerVerification): void {
   verifications.set(peer, verification);
 }

@@ -13,7 +13,10 @@ export interface PrivateKeyForms {
   readonly publicKey: Uint8Array;
 }
 
-/** The key must be unencrypted. Throws the runtime's own error if it cannot be parsed. */
+/**
+ * Converts a PEM private key to its PKCS #8 form and its public key, both in DER. The key must be
+ * unencrypted. Throws the runtime's own error if it cannot be parsed.
+ */
 export function readPrivateKey(pem: string): PrivateKeyForms {
   const key = createPrivateKey(pem);
   return {

@@ -19,8 +19,8 @@ export interface FetchOptions {
 }
 
 /**
- * Returns DER certificates, leaf first. Rejects with a `NetworkError` if the server is unreachable
- * or does not use TLS.
+ * Connects to a TLS server and returns its DER certificates, leaf first. Rejects with a
+ * `NetworkError` if the server is unreachable or does not use TLS.
  */
 export function fetchServerChain(options: FetchOptions): Promise<Uint8Array[]> {
   const { host, port, timeoutMs, clientTls } = options;

@@ -52,7 +52,10 @@ export interface SecureOptions extends TrustAnchors {
   readonly secureOptions: number;
 }
 
-/** Throws if the certificates are unusable. Deno would otherwise fail every handshake silently. */
+/**
+ * Converts `options` to the options of `node:tls`. Throws if the certificates are unusable. Deno
+ * would otherwise fail every handshake silently.
+ */
 export function secureOptions(options: TlsOptions): SecureOptions {
   readTlsFacts(options);
   const { ca, certificate, key } = options;
@@ -192,7 +195,10 @@ export class TlsAcceptor {
   }
 }
 
-/** Throws if the certificate or the key is unusable. */
+/**
+ * Returns a function that opens a TLS connection and verifies the server's certificate. Throws if
+ * the certificate or the key is unusable.
+ */
 export function tlsDialler(
   options: ConnectOptions & { readonly tls: TlsOptions },
 ): () => ConnectingSocket {

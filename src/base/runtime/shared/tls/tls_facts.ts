@@ -17,7 +17,10 @@ import type { TrustSettings } from "./tls_reasons.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
-/** Throws a `NetworkError` with the code `ERR_TLS_OPTIONS` if the certificates are unusable. */
+/**
+ * Parses this side's certificates and key, and returns facts such as their expiry and issuer.
+ * Throws a `NetworkError` with the code `ERR_TLS_OPTIONS` if the certificates are unusable.
+ */
 export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   const chain = parsePemCertificates("certificate", certificate);
   const authorities = parsePemCertificates("certificate authority", ca);
@@ -46,11 +49,15 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   };
 }
 
+/** Returns the trusted CAs and the revoked ids from the TLS options. */
 export function readTrust({ ca, revoked }: TlsOptions): TrustSettings {
   return { authorities: readAuthorities(ca), revoked: new Set(revoked) };
 }
 
-/** Skips node and client certificates, because Deno would accept them as issuers. */
+/**
+ * Parses the CA certificates in a PEM text. Skips node and client certificates, because Deno would
+ * accept them as issuers.
+ */
 export function readAuthorities(ca: string): X509Certificate[] {
   return parsePemCertificates("certificate authority", ca).filter(isCaCertificate);
 }

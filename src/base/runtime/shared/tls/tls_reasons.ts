@@ -56,6 +56,9 @@ export interface TlsHandshakeOutcome extends TrustSettings {
   readonly host?: string;
 }
 
+/**
+ * Verifies the peer's certificate after a TLS handshake. Returns it, or the reason to reject it.
+ */
 export function checkHandshake(handshake: TlsHandshakeOutcome): PeerCertificate | TlsFailure {
   const { verifyError, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.peerChain);

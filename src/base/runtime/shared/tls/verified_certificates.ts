@@ -26,6 +26,7 @@ export interface PresentedCert {
  */
 const verified = new Map<string, string>();
 
+/** Remembers that the certificate was verified, and with which CAs. */
 export function noteVerified(cert: PresentedCert): void {
   const key = certificateCacheKey(cert);
   verified.delete(key);
