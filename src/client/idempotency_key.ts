@@ -27,7 +27,11 @@ const USER_ID_PREFIX = formatRequestId(new Uint8Array(COMMAND_ID_BYTES)).slice(0
 
 const encoder = new TextEncoder();
 
-/** @throws {InvalidRequestError} If the text is empty or too long. `name` is its name there. */
+/**
+ * Converts a user's text to a request id. A text that is not already an id is hashed.
+ *
+ * @throws {InvalidRequestError} If the text is empty or too long. `name` is its name there.
+ */
 export function requestIdFromText(text: string, name = "request id"): Uint8Array {
   const { length } = encoder.encode(text);
   if (length === 0 || length > TEXT_BYTES_MAX) {

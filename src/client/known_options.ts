@@ -55,7 +55,7 @@ const USAGE: Readonly<Record<string, string>> = {
 
 const warned = new Set<string>();
 
-/** For tests, which share one process. */
+/** Forgets which warnings `warnOnce` has printed. For tests, which share one process. */
 export function forgetWarnings(): void {
   warned.clear();
 }
@@ -106,7 +106,8 @@ export function knownOptions(
 }
 
 /**
- * If `options` is not an object, this only warns, because released versions accept such a value.
+ * Reports each option that the call does not accept. If `options` is not an object, this only
+ * warns, because released versions accept such a value.
  */
 export function warnAboutOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return reportUnknownOptions(options ?? {}, known);

@@ -52,6 +52,7 @@ export function retryError(
   return withCommandId(withUnknownOutcome(error, signal), attempts.id!);
 }
 
+/** Rethrows the error of an attempt, converted by `retryError` if it is a `RaftError`. */
 export function throwRetryError(thrown: unknown, { commandId, ...retry }: RetryableCommand): never {
   if (!(thrown instanceof RaftError)) throw thrown;
   throw retryError(thrown, { attempts: new CommandAttempts(commandId), ...retry });

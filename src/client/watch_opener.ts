@@ -46,7 +46,9 @@ export interface SharedWatchReader extends Omit<WatchReader, "received"> {
   told?(result: Bytes): void;
 }
 
-/** Returns a reader that every release can call. */
+/**
+ * Returns a reader that every release can call: it has both `received` and its former name `told`.
+ */
 export function withBothNames(reader: SharedWatchReader): Required<SharedWatchReader> {
   const received = (reader.received ?? reader.told!).bind(reader);
   return {
@@ -62,6 +64,7 @@ export function withBothNames(reader: SharedWatchReader): Required<SharedWatchRe
 /** A symbol cannot collide with a property of an application's own `Proposer`. */
 export const openWatch: unique symbol = Symbol.for("raft.openWatch");
 
+/** Returns the function that opens a watch through `client`. Throws if the client has none. */
 export function watchOpenerOf(
   client: Proposer & { readonly [openWatch]?: WatchOpener },
 ): WatchOpener {

@@ -25,6 +25,7 @@ export interface StuckEntry extends PastEntry {
   readonly reason: string;
 }
 
+/** Returns each log entry that some node cannot apply, with the nodes that are stuck at it. */
 export function stuckEntries(statuses: readonly Status[]): StuckEntry[] {
   const reports = statuses.flatMap(({ nodeId: reporter, stuck = [] }) =>
     // Prefer a node's own report to the reports of others, because it may have just been repaired.
@@ -55,7 +56,7 @@ export function stuckEntries(statuses: readonly Status[]): StuckEntry[] {
   });
 }
 
-/** Returns one alarm per node, with the earliest index that was reported. */
+/** Returns one state divergence alarm per node, with the earliest index that was reported. */
 export function divergenceAlarms(statuses: readonly Status[]): WireAlarm[] {
   const byNode = new Map<NodeId, WireAlarm>();
   for (const status of statuses) {
@@ -67,6 +68,7 @@ export function divergenceAlarms(statuses: readonly Status[]): WireAlarm[] {
   return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
 }
 
+/** Returns the messages of all alarms about diverged states and stuck nodes. */
 export function alarmMessages(statuses: readonly Status[]): string[] {
   return [
     ...divergenceAlarms(statuses).map(({ message }) => message),

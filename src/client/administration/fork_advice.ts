@@ -20,7 +20,10 @@ export interface ForkSide {
   readonly isSuccessor?: boolean;
 }
 
-/** Each command is on its own line, so that it can be copied. */
+/**
+ * Builds the alarm for a cluster that has forked, with the command that retires each side. Each
+ * command is on its own line, so that it can be copied.
+ */
 export function forkAlarmText(
   clusterName: string,
   { own, other }: { readonly own: ForkSide; readonly other: ForkSide },
@@ -44,12 +47,14 @@ function describeForkSide({ clusterId, seen, last }: ForkSide): string {
   return `${clusterId}, seen only at the backup destination: ${lastBackupText}`;
 }
 
+/** Describes the time and index of the last write or backup on one side of a fork. */
 export function describeLastActivity(what: "write" | "backup", last: ForkSide["last"]): string {
   if (last === undefined) return `no ${what} is known`;
   const time = new Date(last.timeMs).toISOString().replace(/\.\d+Z$/, "Z");
   return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;
 }
 
+/** Returns the CLI command that retires (permanently shuts down) one side of a fork. */
 export function retireCommand(
   { clusterId, addresses }: Pick<ForkSide, "clusterId" | "addresses">,
 ): string {
@@ -59,12 +64,13 @@ export function retireCommand(
   return `raft recover retire ${clusterId} -e ${quoted} --confirm ${clusterId}`;
 }
 
-/** The error message of a retired node, which stops and refuses to start again. */
+/** Returns the error message of a retired node, which stops and refuses to start again. */
 export function retiredText({ nodeId, clusterName, clusterId }: Identity): string {
   return `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), which an operator ` +
     "has retired";
 }
 
+/** Returns the advice for a retired node whose data directory is at `path`. */
 export function retiredFix(path: string): Words[] {
   const join = "to join the remaining cluster, start it";
   return [
@@ -78,7 +84,7 @@ export function retiredFix(path: string): Words[] {
   ];
 }
 
-/** The error message of a witness that stops because all its servers moved to `otherId`. */
+/** Returns the error message of a witness that stops because all its servers moved to `otherId`. */
 export function abandonedWitnessText({ nodeId, clusterId }: Identity, otherId: ClusterId): string {
   return `Node ${nodeId} is the witness of cluster ${clusterId}, whose servers all belong to ` +
     `cluster ${otherId} now`;

@@ -175,6 +175,7 @@ type ChangeArguments = Pick<
   "changes" | "force" | "isDrain" | "isAutomatic"
 >;
 
+/** Asks the leader to change the members, and waits until the change is committed. */
 export async function changeMembership(
   call: CallContext,
   change: Required<ChangeArguments>,

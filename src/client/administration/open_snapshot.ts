@@ -22,6 +22,10 @@ interface SnapshotRequest {
   readonly consistency: Consistency;
 }
 
+/**
+ * Starts the download of a snapshot. Retries until the timeout if there is no quorum or the node is
+ * unreachable.
+ */
 export async function openSnapshot(
   call: CallContext,
   context: EndpointContext,

@@ -281,6 +281,7 @@ class StatusRound implements Abortable {
   }
 }
 
+/** Requests the status of every member, and returns a status or a failure for each. */
 export function probeMembers(call: CallContext, waitMs: number): Promise<MemberStatus[]> {
   return new Promise((resolve, reject) =>
     new StatusRound(call, waitMs, { resolve, reject }).start()

@@ -91,8 +91,9 @@ function otherClusterOf(
 }
 
 /**
- * A replaced member may run on a restored copy, while its old data directory runs at another
- * address. Returns true if such directories could form a quorum, in the view of any member.
+ * True if the old data directories of replaced members could form a quorum, in the view of any
+ * member. A replaced member may run on a restored copy, while its old data directory runs at
+ * another address.
  */
 export function mayReplacedFormQuorum(members: readonly SideMember[]): boolean {
   const replacedIds = members.filter(({ isReplaced }) => isReplaced).map(({ id }) => id);

@@ -17,7 +17,10 @@ interface SourceNode {
 /** The copy listens on this address, where no node of the old cluster can reach it. */
 const COPY_ADDRESS = "127.0.0.1:7299";
 
-/** The steps recover a copy of the data directory, so the old cluster can still resume. */
+/**
+ * Returns the advice for saving all of a node's log while the cluster has no quorum. The steps
+ * recover a copy of the data directory, so the old cluster can still resume.
+ */
 export function saveWholeLogFix(node: SourceNode): Words[] {
   const { nodeId, clusterId, lastIndex, dataPath = "DIR" } = node;
   // The index in the name keeps the steps from reusing an older copy.
@@ -38,7 +41,10 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
   ];
 }
 
-/** The steps after the copy was recovered. `flags` are the node's settings that the copy needs. */
+/**
+ * Returns the steps that start a recovered copy of a data directory and save a snapshot of it.
+ * `flags` are the node's settings that the copy needs.
+ */
 export function saveCopySteps(
   { nodeId, copyPath, flags }: {
     readonly nodeId: NodeId;
@@ -66,6 +72,7 @@ export function saveCopySteps(
   ];
 }
 
+/** Creates the refusal of a snapshot from a node that has not applied its whole log. */
 export function incompleteStateError(
   node: SourceNode & { readonly appliedIndex: Index; readonly commitIndex: Index },
 ): RefusedError {

@@ -56,7 +56,10 @@ export interface WitnessView {
   readonly alarms: readonly WitnessAlarm[];
 }
 
-/** Returns null if the cluster has no witness. */
+/**
+ * Derives the state of the witness from the statuses of the nodes. Returns null if the cluster has
+ * no witness.
+ */
 export function witnessFromStatuses(statuses: readonly Status[]): WitnessView | null {
   const leads = ({ role }: Status): number => Number(role === "leader");
   // Use the most up-to-date status. A disconnected server may not know that it has lost its vote.
@@ -151,6 +154,10 @@ export function witnessProblems(view: WitnessView | null): string[] {
   return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
 }
 
+/**
+ * Derives the state of the witness from the leader's membership. Returns null if there is no
+ * witness.
+ */
 export function witnessFromMembership(
   { leaderId, term, members, witness }: Membership,
 ): WitnessView | null {
@@ -165,6 +172,7 @@ export function witnessFromMembership(
   }]);
 }
 
+/** Returns the fields of the view for JSON output. */
 export function witnessFields({ text: _, alarms, ...fields }: WitnessView): JsonObject {
   return { ...fields, alarms: alarms.map((alarm) => ({ ...alarm })) };
 }

@@ -2,6 +2,7 @@
 import type { Words } from "../../base/advice.ts";
 import type { Address } from "../../base/types.ts";
 
+/** Returns the advice for a client whose endpoints belong to different clusters. */
 export function severalClustersFix(endpoint: Address): Words[] {
   const created = "on an empty directory has created a new cluster: if that was a mistake, " +
     "restart the node with its original data directory, and keep the new directory too";

@@ -9,7 +9,10 @@
 import type { NodeId } from "../../base/types.ts";
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 
-/** Returns 0 if the node has no leader, or is a learner that cannot reach its leader. */
+/**
+ * Returns the id of the node's leader. Returns 0 if the node has no leader, or is a learner that
+ * cannot reach its leader.
+ */
 export function liveLeader(
   { role, leaderId, members }: Pick<NodeStatus, "role" | "leaderId" | "members">,
 ): NodeId {

@@ -19,7 +19,10 @@ const CHECK_MS_MAX = 250;
 /** Resolves with null if the check has found no reason to refuse the request. */
 type Check = Promise<DeniedError | null>;
 
-/** Returns no names if the runtime cannot resolve them. */
+/**
+ * Returns the endpoints that have a host name instead of an IP address. Returns none if the runtime
+ * cannot resolve names.
+ */
 export function hostNamesAmong(runtime: DialingRuntime, endpoints: readonly Address[]): Address[] {
   if (runtime.network.routes === undefined) return [];
   return endpoints.filter(hasHostName);

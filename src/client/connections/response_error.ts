@@ -21,7 +21,8 @@ import type { ErrorResponse } from "../../core/wire/messages/client_messages.ts"
 import { isTemporary } from "../retry_rule.ts";
 
 /**
- * Returns null if a retry may succeed, either later or on another node.
+ * Converts a node's error response to the error for the caller. Returns null if a retry may
+ * succeed, either later or on another node.
  *
  * @param causedBy Builds the cause lazily, because most error responses are retried.
  */

@@ -21,7 +21,10 @@ export interface ProbedNode extends ClusterIdentity {
   readonly formerClusterIds: readonly ClusterId[];
 }
 
-/** Returns a node of the restored cluster, or null if the client must stay with `own`. */
+/**
+ * Probes `addresses` for a cluster that was restored from `own`. Returns one of its nodes, or null
+ * if the client must stay with `own`.
+ */
 export async function findRestoredCluster(
   own: ClusterIdentity,
   addresses: readonly Address[],

@@ -8,6 +8,7 @@ import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
 import { Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { connectSecured } from "../../core/transport/secured_network.ts";
 
+/** Returns a runtime whose connections use TLS, or `runtime` itself if `tls` is undefined. */
 export function securedRuntime(
   runtime: DialingRuntime & Partial<Pick<Runtime, "files">>,
   tls: TlsSource | undefined,

@@ -11,8 +11,9 @@ import type { ClusterState, MemberState } from "./cluster_state.ts";
 import { action, finding } from "./finding.ts";
 
 /**
- * Uses the reference node's note, and also the observer's own evidence. The note can be a keepalive
- * interval old, and older nodes do not send it.
+ * Returns a finding if new clients cannot connect to write. Uses the reference node's note, and
+ * also the observer's own evidence. The note can be a keepalive interval old, and older nodes do
+ * not send it.
  */
 export function blockedClientFindings(state: ClusterState): HealthFinding[] {
   const { members, newestStatus, leaderId } = state;

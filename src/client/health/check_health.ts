@@ -28,12 +28,16 @@ const PROBE = new Uint8Array();
 /** The fraction of the remaining time that the status requests may use. */
 const PROBE_SHARE = 0.75;
 
-/** Keeps an unresponsive member from using up the time for the linearizable read. */
+/**
+ * Limits the wait for statuses, so that an unresponsive member cannot use up the time for the
+ * linearizable read.
+ */
 export function reserveReadTime(times: StatusOfAllOptions): StatusOfAllOptions {
   const shareMs = Math.ceil(times.timeoutMs! * PROBE_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
+/** Probes all members, confirms the quorum with a read, and returns the health verdict. */
 export async function checkClusterHealth(
   cluster: RaftClient,
   { clock, timeoutMs, signal }: RequestOptions & { clock: Clock; timeoutMs: number },
@@ -54,7 +58,9 @@ interface ClusterSurvey {
   readonly remainingMs: number;
 }
 
-/** If the statuses show a quorum, a linearizable read confirms it. */
+/**
+ * Returns the health verdict. If the statuses show a quorum, a linearizable read confirms it first.
+ */
 export async function confirmQuorum(
   cluster: Pick<RaftClient, "query">,
   { state, probes, timeouts: { patienceMs, signal }, remainingMs }: ClusterSurvey,

@@ -58,7 +58,10 @@ export const CONTACT_AGE_MS_MAX = 10_000;
 /** These failures prove that a member is not running, because they come from its host. */
 const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = ["connection_refused", "address_reused"];
 
-/** Returns null if no node responded. */
+/**
+ * Combines the probe results of all members into one view of the cluster. Returns null if no node
+ * responded.
+ */
 export function clusterStateOf(probes: readonly MemberProbeResult[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
@@ -80,6 +83,7 @@ export function clusterStateOf(probes: readonly MemberProbeResult[]): ClusterSta
   return { probes, statuses, newestStatus, leader, leaderId, members };
 }
 
+/** True if `from` reports that it has no connection to the member `to`. */
 export function lacksConnection(from: NodeStatus, to: NodeId): boolean {
   return from.members.some(({ id, reachable }) => id === to && !reachable);
 }

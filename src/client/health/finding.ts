@@ -71,7 +71,7 @@ export const OUTAGES: readonly FindingCode[] = [
   "all_stuck",
 ];
 
-/** False if a command that needs a quorum, such as a membership change, would fail. */
+/** True if no finding prevents a command that needs a quorum, such as a membership change. */
 export function canCommit(findings: readonly HealthFinding[]): boolean {
   return !findings.some(({ code }) =>
     OUTAGES.includes(code) || code === "writes_blocked" || code === "clients_blocked"
@@ -82,6 +82,7 @@ function severityOf(code: FindingCode): HealthFinding["severity"] {
   return CRITICAL.includes(code) ? "critical" : INFO.includes(code) ? "info" : "warning";
 }
 
+/** Creates a health finding, with the severity that belongs to `code`. */
 export function finding(
   code: FindingCode,
   message: string,
@@ -90,6 +91,7 @@ export function finding(
   return { code, severity: severityOf(code), nodes, message, actions };
 }
 
+/** Creates a suggested action for a health finding. */
 export function action(code: ActionCode, text: string, command?: string): HealthAction {
   return { code, text, command: command ?? null };
 }

@@ -27,6 +27,7 @@ export const WAIT_FOR_LEADER: HealthAction = action(
   "wait for the election; if this persists, check the network between the voters",
 );
 
+/** Returns the advice to start node `id`. */
 export function startAction(id: NodeId): HealthAction {
   return action(
     "start_node",
@@ -35,6 +36,7 @@ export function startAction(id: NodeId): HealthAction {
   );
 }
 
+/** Returns the advice to restore the vote of the drained node `id`. */
 export function undrainAction(id: NodeId): HealthAction {
   return action(
     "undrain",
@@ -43,6 +45,7 @@ export function undrainAction(id: NodeId): HealthAction {
   );
 }
 
+/** Returns the advice to replace or remove node `id` if it has permanently lost its disk. */
 export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner"): HealthAction {
   const steps = {
     voter: ["replace the node", `raft member replace ${id} NEW HOST:PORT`],
@@ -57,7 +60,10 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
   );
 }
 
-/** The command needs `--force`, because an older copy of a directory shows no damage. */
+/**
+ * Returns the advice to make node `id` rejoin the cluster. The command needs `--force`, because an
+ * older copy of a directory shows no damage.
+ */
 export function rejoinAction(id: NodeId): HealthAction {
   return action(
     "replace_member",
@@ -66,7 +72,10 @@ export function rejoinAction(id: NodeId): HealthAction {
   );
 }
 
-/** Replaces `rejoinAction` if the other voters could not commit the rejoin. */
+/**
+ * Returns the advice to restore the quorum before node `id` rejoins. It replaces `rejoinAction` if
+ * the other voters could not commit the rejoin.
+ */
 export function restoreQuorumFirstAction(id: NodeId): HealthAction {
   return action(
     "start_node",
@@ -77,7 +86,7 @@ export function restoreQuorumFirstAction(id: NodeId): HealthAction {
 
 export const COPY_SETTINGS: HealthAction = action("check_backups", COPY_SETTINGS_FIX);
 
-/** For a failed voter of a cluster that has enough voters without it. */
+/** Returns the advice to remove a failed voter from a cluster that has enough voters without it. */
 export function removeAction(
   id: NodeId,
   { blocksUpgrade }: { blocksUpgrade: boolean },
@@ -90,7 +99,7 @@ export function removeAction(
   );
 }
 
-/** Works without a quorum. */
+/** Returns the advice to save the data of node `id`, which works without a quorum. */
 export function saveOwnDataAction(id: NodeId, address: Address): HealthAction {
   return action(
     "save_backup",
@@ -99,6 +108,7 @@ export function saveOwnDataAction(id: NodeId, address: Address): HealthAction {
   );
 }
 
+/** Returns the advice to check on their hosts whether unreachable nodes are still running. */
 export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   return action(
     "check_node",
@@ -109,8 +119,8 @@ export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
 }
 
 /**
- * The text asks for a check on the hosts first, because a refused connection can also come from a
- * firewall.
+ * Returns the advice to recover a cluster that has lost a majority of its disks. The text asks for
+ * a check on the hosts first, because a refused connection can also come from a firewall.
  */
 export function recoverAction(missing: readonly NodeId[]): HealthAction {
   const missingText = formatNodeIds(missing);

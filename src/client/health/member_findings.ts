@@ -28,6 +28,7 @@ import {
 } from "./cluster_state.ts";
 import { canCommitWithout, hasWritableStorage, LAG_MAX, uncountedVoters } from "./tolerance.ts";
 
+/** Returns the health findings about the configuration, each member, and their connections. */
 export function memberFindings(state: AssessedState): HealthFinding[] {
   return [
     ...configurationFindings(state),

@@ -32,7 +32,10 @@ const STATE_NOTES: readonly FindingCode[] = [
   "date_ahead",
 ];
 
-/** A problem appears once even if several nodes report it. */
+/**
+ * Returns the health findings for the problems that the nodes report in their statuses. A problem
+ * appears once even if several nodes report it.
+ */
 export function reportedFindings(state: AssessedState): HealthFinding[] {
   const { statuses } = state;
   return [
@@ -79,7 +82,7 @@ function dropInfeasibleAdvice(one: HealthFinding, state: AssessedState): HealthF
   return { ...one, message: withoutQuorumSteps(message), actions };
 }
 
-/** Returns null if the cluster has no witness. */
+/** Returns the state of the witness, or null if the cluster has no witness. */
 export function witnessOfState({ statuses, newestStatus }: ClusterState): WitnessView | null {
   return witnessFromStatuses(statuses.filter(({ term }) => term <= newestStatus.term));
 }

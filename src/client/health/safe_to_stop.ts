@@ -9,7 +9,10 @@ import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { ClusterState } from "./cluster_state.ts";
 import { survivesLossOf } from "./tolerance.ts";
 
-/** If `id` is null, checks every member. */
+/**
+ * True if the cluster keeps its quorum after member `id` stops. If `id` is null, this must hold for
+ * each single member.
+ */
 export function isSafeToStop(
   state: ClusterState,
   verdict: HealthVerdict,

@@ -68,6 +68,7 @@ export function connectedVoters({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
 }
 
+/** True if neither the member nor the leader reports a storage fault of that member. */
 export function hasWritableStorage({ id, own }: MemberState, { leader }: ClusterState): boolean {
   if (leader?.rolledBack?.includes(id)) return false;
   if (own === null) return leader?.withoutSpace?.includes(id) !== true;
@@ -81,7 +82,10 @@ function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   ];
 }
 
-/** Returns null if the result depends on members that did not respond. */
+/**
+ * Returns how many more voters can fail before writes stop. Returns null if the result depends on
+ * members that did not respond.
+ */
 export function failuresTolerated(state: ClusterState): number | null {
   const { newestStatus } = state;
   if (state.leaderId === null) return 0;

@@ -19,6 +19,8 @@ import { writabilityFindings } from "./write_findings.ts";
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
 
 /**
+ * Derives the health verdict, with its findings, from the state of the cluster.
+ *
  * @param state Null if no node responded.
  * @param readError The error message of a failed linearizable read, if the caller tried one.
  */
@@ -71,7 +73,10 @@ function withClusterFlags(
   return { ...found, actions };
 }
 
-/** The result covers that node's connections, but not faults that only another node can report. */
+/**
+ * Derives the cluster's health verdict from the status of one node. The result covers that node's
+ * connections, but not faults that only another node can report.
+ */
 export function assessFromNode(
   reported: Omit<WireStatus, "type" | "correlationId">,
 ): HealthVerdict {
@@ -87,6 +92,7 @@ export function assessFromNode(
   return assessCluster(clusterStateOf([own, ...empty]));
 }
 
+/** Returns the health verdict `unknown`, with `steps` as its suggested actions. */
 export function unknownVerdict(
   message: string,
   steps: readonly string[],

@@ -7,11 +7,15 @@ import type { HealthAction, HealthVerdict } from "../../core/wire/messages/healt
 
 export type VerdictFields = HealthVerdict & { readonly reasons: readonly string[] };
 
-/** `status` and `reasons` come first, as in earlier releases. */
+/**
+ * Returns the fields of a verdict for JSON output. `status` and `reasons` come first, as in earlier
+ * releases.
+ */
 export function verdictFields({ status, ...rest }: HealthVerdict): VerdictFields {
   return { status, reasons: rest.findings.map(({ message }) => message), ...rest };
 }
 
+/** Returns one line with the availability of writes and the number of failures tolerated. */
 export function availabilityText({ canWrite, failuresTolerated }: HealthVerdict): string {
   const writes = canWrite === null ? "unknown" : canWrite ? "available" : "unavailable";
   return `writes: ${writes}; failures tolerated: ${failuresTolerated ?? "unknown"}`;

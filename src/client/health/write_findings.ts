@@ -18,6 +18,9 @@ import {
 } from "./cluster_state.ts";
 import { connectedVoters, hasWritableStorage, quorumMargin } from "./tolerance.ts";
 
+/**
+ * Returns the health findings that explain why the cluster cannot accept writes, if there are any.
+ */
 export function writabilityFindings(state: ClusterState): HealthFinding[] {
   const { leader, leaderId, newestStatus } = state;
   if (leaderId === null) return leaderlessFindings(state);
@@ -58,6 +61,7 @@ export function writabilityFindings(state: ClusterState): HealthFinding[] {
   return blockedClientFindings(state);
 }
 
+/** Describes how many voters are available, and how many a quorum needs. */
 export function runningVotersText({ members, newestStatus }: ClusterState): string {
   const count = members.filter(({ voter }) => voter).length;
   const running = members.filter(isRunningVoter).length;

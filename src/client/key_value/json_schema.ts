@@ -9,6 +9,7 @@ import * as z from "zod/mini";
 /** The descriptions for the OpenAPI document. A schema with an `id` becomes a named component. */
 export const metadata: z.core.$ZodRegistry<{ id?: string; description?: string }> = z.registry();
 
+/** Attaches a description to `schema` for the generated JSON Schema, and returns `schema`. */
 export function described<Schema extends z.ZodMiniType>(
   schema: Schema,
   description: string,
@@ -17,6 +18,7 @@ export function described<Schema extends z.ZodMiniType>(
   return schema;
 }
 
+/** Gives `schema` a name in the generated JSON Schema, and returns `schema`. */
 export function namedSchema<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
   metadata.add(schema, { id });
   return schema;
@@ -40,6 +42,7 @@ export function oneOf<const Values extends readonly string[]>(
   return z.enum(values, { error: values.map((value) => `"${value}"`).join(" or ") });
 }
 
+/** Returns the schema of a boolean. */
 export function flag(): z.ZodMiniBoolean<boolean> {
   return z.boolean({ error: "true or false" });
 }
@@ -52,6 +55,7 @@ export function list<Item extends z.ZodMiniType>(item: Item): z.ZodMiniArray<Ite
   return z.array(item, { error: "an array" });
 }
 
+/** Returns the schema of an object that rejects unknown fields. */
 export function fields<Shape extends z.core.$ZodShape>(
   shape: Shape,
 ): z.ZodMiniObject<Shape, z.core.$strict> {

@@ -59,6 +59,8 @@ const FIRST_SPAN = 1_024;
 const SPAN_GROWTH = 16;
 
 /**
+ * Reads the past revisions of a key, newest first.
+ *
  * @throws {RevisionCompactedError} If `options.revision` has been compacted.
  * @throws {RefusedError} If the node runs a release that has no history.
  */

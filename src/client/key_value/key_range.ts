@@ -25,7 +25,7 @@ export function singleKeyRange(key: Uint8Array): KvKeys {
   return { key, end: ONE_KEY };
 }
 
-/** An empty prefix matches every key. */
+/** Returns the range of all keys that start with `prefix`. An empty prefix matches every key. */
 export function prefixRange(prefix: Uint8Array): KvKeys {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 255) length -= 1;
@@ -35,6 +35,7 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
   return { key: prefix, end };
 }
 
+/** Converts a list request to the equivalent range request. */
 export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
   const key = comesBefore(after, prefix) ? prefix : endOfRange(singleKeyRange(after))!;
   return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
@@ -44,6 +45,7 @@ export function isOneKey({ end }: KvKeys): boolean {
   return end.length === 0;
 }
 
+/** True if the range has no upper bound. */
 export function isUnbounded({ end }: KvKeys): boolean {
   return end.length === 1 && end[0] === 0;
 }

@@ -105,6 +105,7 @@ export function expectResult<Type extends KvResult["type"]>(
   throw new InternalError(`Unexpected response of type "${result.type}"`, applied);
 }
 
+/** Creates the refusal of a request that needs every node to be upgraded first. */
 export function olderNodeError(why: string): RefusedError {
   return new RefusedError(`Cannot accept the request until every node is upgraded: ${why}`, [why], {
     fix: ["upgrade the older nodes one at a time, then try again"],
@@ -118,7 +119,10 @@ function hasType<Type extends KvResult["type"]>(
   return result.type === type;
 }
 
-/** Throws an InternalError if the bytes are not a result of the key-value store. */
+/**
+ * Decodes a result of the key-value store. Throws an InternalError if the bytes are not a result of
+ * the key-value store.
+ */
 export function readResult(bytes: Uint8Array, applied: "no" | "yes"): KvResult {
   try {
     return decodeKvResult(bytes);

@@ -7,7 +7,10 @@ import { toText } from "../../base/runtime/escaped_text.ts";
 
 export type LockHolder = { readonly host: string; readonly pid: number; readonly since: string };
 
-/** Returns null for any other value. */
+/**
+ * Parses the host, pid and start time that a lock's holder stored as its value. Returns null for
+ * any other value.
+ */
 export function parseLockHolder(value: Uint8Array): LockHolder | null {
   try {
     const { host, pid, since } = JSON.parse(toText(value) ?? "");

@@ -266,7 +266,10 @@ function checkStepFields(step: object, known: KnownOptions): void {
   reportUnknownOptions(step, known);
 }
 
-/** Throws an InvalidRequestError if the transaction is malformed. */
+/**
+ * Converts a transaction of the public API to its wire message. Throws an InvalidRequestError if
+ * the transaction is malformed.
+ */
 export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkObject("the transaction", transaction, "an object with compare, then and else");
   checkStepFields(transaction, OPTIONS.steps);

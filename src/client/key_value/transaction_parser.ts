@@ -37,7 +37,8 @@ const NAME_CHARS_MAX = 64;
 export class TransactionSizeError extends UsageError {}
 
 /**
- * `encodeTransaction` checks the remaining rules, which also apply to the library.
+ * Parses a transaction that is written as JSON, and checks its structure. `encodeTransaction`
+ * checks the remaining rules, which also apply to the library.
  *
  * @param options With `hasRawBytes`, the surrogates U+DC80 to U+DCFF represent single bytes, as in
  * the rest of the CLI's input (see escaped_text.ts). Otherwise all text must be valid Unicode.

@@ -41,6 +41,9 @@ export interface LeaveOutcome {
 }
 
 /**
+ * Removes a member from the cluster, and promotes a spare in its place if possible. A leader first
+ * tries to transfer its leadership.
+ *
  * @throws {RefusedError} If the member is the last voter, or too few other voters are reachable.
  * @throws {RaftError} If the removal failed or its outcome is unknown. See `applied`.
  */

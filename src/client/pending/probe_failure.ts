@@ -44,7 +44,10 @@ export function isEmptyNode(failure: ProbeFailure | null | undefined): boolean {
   return failure?.code === "uninitialized" || failure?.isEmpty === true;
 }
 
-/** Not used for denied connections. */
+/**
+ * Maps the reason code of a failed connection to the code of a probe failure. Not used for denied
+ * connections.
+ */
 export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFailureCode {
   switch (reasonCode) {
     case "connection_refused":
@@ -61,6 +64,7 @@ export function probeFailureCodeOf(reasonCode: ReasonCode | undefined): ProbeFai
   }
 }
 
+/** Converts a failed attempt to reach a node into a `ProbeFailure`. */
 export function probeFailureOf({ kind, reason, reasonCode, waitsFor, isEmpty }: {
   readonly kind: string;
   readonly reason: string;

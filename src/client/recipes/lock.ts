@@ -83,7 +83,8 @@ export function checkLockName(name: unknown): void {
 }
 
 /**
- * The key is made well-formed, so that it equals the key that is read back from the store.
+ * Returns the key under which a lease waits in the queue of a lock. The key is made well-formed, so
+ * that it equals the key that is read back from the store.
  *
  * @ignore
  */

@@ -69,13 +69,17 @@ export interface JobState {
 
 const STATES: readonly unknown[] = ["running", "done", "failed", "abandoned"];
 
+/** Returns the keys in which `runOnce` stores the state of a job. */
 export function jobKeys(name: string): JobKeys {
   const record = `${name}${RECORD_SUFFIX}`;
   const markers = { done: `${record}.not-done`, failed: `${record}.not-failed` };
   return { record, span: `${record}.span`, markers };
 }
 
-/** Returns null if the key holds something other than a record. */
+/**
+ * Parses the stored record of a job's run. Returns null if the key holds something other than a
+ * record.
+ */
 export function parseRun({ revision, value }: KvItem): StoredRun | null {
   try {
     const run: RunRecord = JSON.parse(new TextDecoder().decode(value));
@@ -89,6 +93,7 @@ export function parseRun({ revision, value }: KvItem): StoredRun | null {
   }
 }
 
+/** Reads the last run of a job, with the conditions that detect a later change of that state. */
 export async function readJob(
   store: Pick<LockStore, "transaction">,
   name: string,
@@ -116,7 +121,10 @@ export async function readJob(
   return { last, startedRecently: Boolean(spanItem), revision, unchangedConditions };
 }
 
-/** Like `readJob`. A run is interrupted if its state is "running" but its lock is free. */
+/**
+ * Reads the state of a job like `readJob`, and detects an interrupted run. A run is interrupted if
+ * its state is "running" but its lock is free.
+ */
 export async function inspectJob(
   store: LockStore,
   name: string,
