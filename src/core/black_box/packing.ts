@@ -109,7 +109,10 @@ function putSignedVarint(start: number, value: number): number {
   return at + 1;
 }
 
-/** Stops after the last complete turn, because a crash may have truncated the section anywhere. */
+/**
+ * Yields the turns that are packed in a section of the flight recorder. Stops after the last
+ * complete turn, because a crash may have truncated the section anywhere.
+ */
 export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   const reader = new PackedRecordReader(bytes);
   let records: StoredRecord[] = [];

@@ -26,6 +26,7 @@ const TERM_RUNS_MAX = 16;
 /** These fields hold application data, which the core does not read. They are recorded as null. */
 const OPAQUE: ReadonlySet<string> = new Set(["source", "data", "dataChecksum"]);
 
+/** Serializes a value for the flight recorder, with null in place of its opaque fields. */
 export function jsonOf(value: unknown): string {
   return JSON.stringify(value, (name, field) => OPAQUE.has(name) ? null : field);
 }

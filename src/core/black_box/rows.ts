@@ -74,7 +74,10 @@ const TIMER_BITS: Readonly<Record<Timer, number>> = {
 
 const TIMERS = Object.keys(TIMER_BITS) as Timer[];
 
-/** Returns null if the input must be stored as JSON. */
+/**
+ * Encodes an input of the Raft core as a row of integers. Returns null if the input must be stored
+ * as JSON.
+ */
 export function inputRow(input: Input): IntegerRow | null {
   switch (input.type) {
     case "message":
@@ -96,7 +99,10 @@ export function inputRow(input: Input): IntegerRow | null {
   }
 }
 
-/** Returns null if the message must be stored as JSON. */
+/**
+ * Encodes an outgoing message as a row of integers. Returns null if the message must be stored as
+ * JSON.
+ */
 export function sendRow(send: Send): IntegerRow | null {
   if (send.type !== "message" && send.type !== "entries") return null;
   const row = messageToRow(send.to, send.message);
@@ -106,14 +112,17 @@ export function sendRow(send: Send): IntegerRow | null {
   return row;
 }
 
+/** Encodes a confirmed read as a row of integers for the flight recorder. */
 export function readIndexRow(readId: number, readIndex: Index): IntegerRow {
   return [READ, readId, readIndex];
 }
 
+/** Encodes a lease promise as a row of integers for the flight recorder. */
 export function leasePromiseRow({ readSequence, term, promiseMs }: RoundPromised): IntegerRow {
   return [PROMISED, readSequence, term, promiseMs];
 }
 
+/** Encodes the core's indexes and the timer changes in `Effects` as a row of integers. */
 export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): IntegerRow {
   let changed = 0;
   let armed = 0;
@@ -181,7 +190,7 @@ function appendEntriesToRow(peer: NodeId, request: AppendEntriesRequest): number
   ];
 }
 
-/** The row's kind must be known. */
+/** Decodes a row of integers into a record of the flight recorder. The row's kind must be known. */
 export function rowToRecord(row: IntegerRow): BoxRecord {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };

@@ -14,12 +14,16 @@ import {
 } from "./settings.ts";
 import { startSettings } from "./start_settings.ts";
 
+/** Returns the settings that environment variables and the configuration file may set. */
 export function configurableFields(): SettingField[] {
   const groups = [globalSettings, startSettings];
   return groups.flatMap(fieldsOf).filter(({ isConfigurable }) => isConfigurable);
 }
 
-/** Returns one group per known key, so that each value can be validated separately. */
+/**
+ * Returns one group of settings for each known key of the configuration file, so that each value
+ * can be validated separately.
+ */
 export function configurableGroups(fileKeys: readonly string[]): Settings[] {
   const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   return configurableFields()

@@ -3,7 +3,10 @@
  *
  * @module
  */
-/** An edit inserts, deletes or replaces a character, or swaps two adjacent characters. */
+/**
+ * Returns the smallest number of edits that turn `from` into `to`. An edit inserts, deletes or
+ * replaces a character, or swaps two adjacent characters.
+ */
 export function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
@@ -27,7 +30,10 @@ export function editDistance(from: string, to: string): number {
   return previous[to.length]!;
 }
 
-/** Returns undefined if no candidate is close enough. */
+/**
+ * Returns the candidate that `word` most likely misspells or abbreviates. Returns undefined if no
+ * candidate is close enough.
+ */
 export function nearestMatch(word: string, candidates: Iterable<string>): string | undefined {
   const typed = word.toLowerCase();
   let best: string | undefined;

@@ -138,7 +138,7 @@ function parseBinaryValue(value: string): string {
   });
 }
 
-/** A non-empty string, such as a name or a path. */
+/** Declares a setting that is a non-empty string, such as a name or a path. */
 export function text(metadata: SettingMetadata): Setting<string> {
   return requiredSetting(schemaFromParser(parseNonEmptyText, "text"), {
     isVerbatim: true,
@@ -153,18 +153,23 @@ function parseKeyPath(value: string): string {
   });
 }
 
-/** The path of a file with secret keys. If the value is a key itself, the error omits it. */
+/**
+ * Declares a setting that is the path of a file with secret keys. If the value is a key itself, the
+ * error omits it.
+ */
 export function keyFile(metadata: SettingMetadata): Setting<string> {
   const schema = schemaFromParser(parseKeyPath, "text");
   return requiredSetting(schema, { placeholder: "FILE", ...metadata });
 }
 
-/** A key, a value or a prefix. It accepts any bytes, and may be empty. */
+/**
+ * Declares a setting that is a key, a value or a prefix. It accepts any bytes, and may be empty.
+ */
 export function data(metadata: SettingMetadata): Setting<string> {
   return requiredSetting(schemaFromParser(parseBinaryValue, "text"), metadata);
 }
 
-/** A last positional argument that collects all remaining arguments as a list. */
+/** Declares a last positional argument that collects all remaining arguments as a list. */
 export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
   const schema: MakeSchema<readonly string[]> = () =>
     z.array(schemaFromParser(parseNonEmptyText, "text")());
@@ -172,8 +177,8 @@ export function texts(metadata: SettingMetadata): Setting<readonly string[]> {
 }
 
 /**
- * An optional flag that can be repeated. Each value is kept unchanged. A variable cannot hold such a
- * list, so a configurable setting needs a comma-separated list, such as `nameList`.
+ * Declares an optional flag that can be repeated. Each value is kept unchanged. A variable cannot
+ * hold such a list, so a configurable setting needs a comma-separated list, such as `nameList`.
  */
 export function repeated(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () => z.array(z.string());
@@ -187,7 +192,7 @@ function parseProgramArg(value: string): string {
   });
 }
 
-/** The command to run and its arguments, given after `--`. */
+/** Declares the command to run and its arguments, which are given after `--`. */
 export function program(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
   const schema: MakeSchema<readonly string[]> = () =>
     z.array(schemaFromParser(parseProgramArg, "text")());
@@ -195,6 +200,7 @@ export function program(metadata: SettingMetadata): Setting<readonly string[] | 
   return optional(requiredSetting(schema, { ...described, ...metadata }));
 }
 
+/** Declares an optional flag that is either on or off. */
 export function toggle(metadata: SettingMetadata): Setting<boolean> {
   const schema: MakeSchema<boolean> = () => {
     const literals = z.enum(["true", "false", "1", "0", ""]);
@@ -210,6 +216,7 @@ export interface IntegerMetadata extends SettingMetadata {
   readonly max?: number;
 }
 
+/** Declares a setting that is an integer from `min` to `max`. */
 export function integer(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -223,7 +230,7 @@ export function integer(metadata: IntegerMetadata): Setting<number> {
   return requiredSetting(schemaFromParser(parse, `${Math.max(min, 1)}`), rest);
 }
 
-/** The value is in milliseconds. */
+/** Declares a setting that is a duration, such as `5s`. The parsed value is in milliseconds. */
 export function duration(metadata: IntegerMetadata): Setting<number> {
   const parse = (value: string): number => parseDuration(value, metadata);
   return requiredSetting(schemaFromParser(parse, DURATION_FORMS), {
@@ -232,20 +239,20 @@ export function duration(metadata: IntegerMetadata): Setting<number> {
   });
 }
 
-/** The value is in bytes. */
+/** Declares a setting that is a size, such as `64KiB`. The parsed value is in bytes. */
 export function size(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number => parseSize(value, metadata);
   return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** Accepts 0 even if it is below `min`. */
+/** Declares a setting like `size`, which also accepts 0 if that is below `min`. */
 export function sizeOrZero(metadata: SettingMetadata & QuantityRange): Setting<number> {
   const parse = (value: string): number =>
     parseSize(value, parseFloat(value) === 0 ? {} : metadata);
   return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "SIZE", ...metadata });
 }
 
-/** Also accepts `none` for no limit, which is parsed as 0. */
+/** Declares a setting that is a positive size, or `none` for no limit, which is parsed as 0. */
 export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   const parse = (value: string): number => {
     if (value === "none") return 0;
@@ -262,7 +269,7 @@ export function sizeOrNone(metadata: SettingMetadata): Setting<number> {
   });
 }
 
-/** Like `size`, but the unit is optional. */
+/** Declares a setting like `size`, whose unit is optional. */
 export function byteCount(metadata: IntegerMetadata): Setting<number> {
   const { min = 0, max = INTEGER_MAX, ...rest } = metadata;
   const parse = (value: string): number => {
@@ -273,6 +280,7 @@ export function byteCount(metadata: IntegerMetadata): Setting<number> {
   return requiredSetting(schemaFromParser(parse, SIZE_FORMS), { placeholder: "BYTES", ...rest });
 }
 
+/** Declares a setting that is one of `choices`. */
 export function choice<const T extends string>(
   choices: readonly T[],
   metadata: SettingMetadata,
@@ -289,6 +297,7 @@ export function choice<const T extends string>(
   return requiredSetting(schema, { placeholder: choices.join("|"), ...metadata, choices });
 }
 
+/** Declares a setting that is a `HOST:PORT` address. */
 export function address(metadata: SettingMetadata): Setting<Address> {
   return requiredSetting(schemaFromParser(normalizeAddress, ADDRESS_FORMS), {
     placeholder: "HOST:PORT",
@@ -356,6 +365,7 @@ function parseConsistency(value: string): ReadConsistency {
   });
 }
 
+/** Declares a setting that is a read consistency, such as `lease` or `stale:500ms`. */
 export function consistency(metadata: SettingMetadata): Setting<ReadConsistency> {
   const choices = ["linearizable", "lease", "stale"];
   const described = { placeholder: "linearizable|lease|stale[:MAX_AGE]", choices, ...metadata };
@@ -366,6 +376,7 @@ export function optional<T>({ schema, metadata }: Setting<T>): Setting<T | undef
   return { schema, metadata: { ...metadata, isRequired: false } };
 }
 
+/** Declares a group of settings. */
 export function settings<S extends SettingShape>(shape: S): Settings<S> {
   return { shape };
 }
@@ -373,6 +384,7 @@ export function settings<S extends SettingShape>(shape: S): Settings<S> {
 /** The CLI calls `fieldsOf` many times for the same group. */
 const knownFields = new WeakMap<Settings, readonly SettingField[]>();
 
+/** Returns the settings of a group, each with its flag, environment variable and file key. */
 export function fieldsOf(group: Settings): readonly SettingField[] {
   const known = knownFields.get(group);
   if (known !== undefined) return known;
@@ -395,6 +407,7 @@ export function visibleFields(group: Settings): SettingField[] {
   return fieldsOf(group).filter(({ isHidden }) => !isHidden);
 }
 
+/** Returns the word that stands for the setting's value in help texts. */
 export function placeholderOf({ placeholder, key }: SettingField): string {
   return placeholder ?? key.toUpperCase();
 }

@@ -25,6 +25,7 @@ export class UsageError extends Error {
   }
 }
 
+/** Returns the hint that points to `raft help` for a command or topic. */
 export function seeHelp(name = ""): string {
   return `see: raft help${name === "" ? "" : ` ${name}`}`;
 }

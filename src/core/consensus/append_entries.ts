@@ -52,6 +52,9 @@ export function receiveAppendEntriesRequest(
   else if (!request.isNotice) acknowledge(state);
 }
 
+/**
+ * Sends the leader a successful AppendEntries response with this follower's durable match index.
+ */
 export function acknowledge(state: ConsensusState): void {
   assert(
     state.role === "follower" && state.leaderId !== null,

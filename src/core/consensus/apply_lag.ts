@@ -19,6 +19,10 @@ import { acknowledge } from "./append_entries.ts";
 import { beginTransfer, bestTransferTarget } from "./leadership_transfer.ts";
 import type { ConsensusState } from "./state.ts";
 
+/**
+ * Records whether this node's state machine lags. A follower that has caught up notifies the
+ * leader.
+ */
 export function stepApplyLag(state: ConsensusState, isBehind: boolean): void {
   state.health.isApplyBehind = isBehind;
   if (isBehind) return;
@@ -28,7 +32,10 @@ export function stepApplyLag(state: ConsensusState, isBehind: boolean): void {
   if (isFollowing && state.follower.verifiedIndex > 0) acknowledge(state);
 }
 
-/** A leader also checks its reachable followers. Other nodes check only themselves. */
+/**
+ * Returns the ids of the members whose state machines lag behind their logs. A leader also checks
+ * its reachable followers. Other nodes check only themselves.
+ */
 export function membersApplyBehind(state: ConsensusState): NodeId[] {
   const ids = [...state.leader.progress].filter(([, { isApplyBehind, isUp }]) =>
     isApplyBehind && isUp

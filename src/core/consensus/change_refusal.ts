@@ -79,6 +79,7 @@ export interface ChangeRefusal {
   readonly cause: RefusalCause;
 }
 
+/** Creates the refusal of a membership change. */
 export function refuse(reason: ChangeRefusal["reason"], cause: RefusalCause): ChangeRefusal {
   return { reason, cause };
 }

@@ -57,7 +57,10 @@ export interface Checkpoint {
   };
 }
 
-/** The keys of the result are stored in incident files, so they must not change. */
+/**
+ * Copies the state of the Raft core into a checkpoint. The keys of the result are stored in
+ * incident files, so they must not change.
+ */
 export function saveState(state: ConsensusState): Checkpoint {
   const { waiting } = state.change;
   const waitingChange = waiting && { target: waiting.target, asker: waiting.requester };
@@ -84,7 +87,10 @@ export function optionsFromCheckpoint(
   return { nodeId, currentTerm, votedFor, commitIndex, configurations, ...own, ...log };
 }
 
-/** `state` must be newly constructed from `optionsFromCheckpoint(checkpoint)`. */
+/**
+ * Restores the state of the Raft core from a checkpoint. `state` must be newly constructed from
+ * `optionsFromCheckpoint(checkpoint)`.
+ */
 export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   loadFields(state, STATE_NAMES, checkpoint.fields);
   const waiting = checkpoint.fields.waitingChange ?? null;

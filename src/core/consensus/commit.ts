@@ -12,8 +12,9 @@ import { quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
- * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and log[N].term
- * == currentTerm: set commitIndex = N (§5.3, §5.4)."
+ * Advances the leader's commit index to the last entry that a quorum has stored. "If there exists
+ * an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and log[N].term == currentTerm:
+ * set commitIndex = N (§5.3, §5.4)."
  *
  * An entry of an older term is never committed by counting replicas. It is committed only together
  * with a later entry of the current term (Figure 8).

@@ -39,7 +39,10 @@ type ChangePlan =
   | { readonly target: Configuration; readonly refusal: null }
   | { readonly target: null; readonly refusal: ChangeRefusal };
 
-/** `current` must not be joint. The returned target is not joint either. */
+/**
+ * Computes the configuration that the requested changes lead to, or the reason to refuse them.
+ * `current` must not be joint. The returned target is not joint either.
+ */
 export function planChange(
   current: Configuration,
   asked: readonly MemberChange[],
@@ -190,6 +193,7 @@ export function withDemoted(current: Configuration, ids: readonly NodeId[]): Con
   return configurationFromDrafts(drafts, current, false);
 }
 
+/** Returns the configuration in which the learners `ids` are voters. */
 export function withPromoted(
   current: Configuration,
   ids: readonly NodeId[],

@@ -62,7 +62,10 @@ import type { ConsensusState } from "./state.ts";
 import type { LeaderRead } from "./state_groups.ts";
 import { hasQuorumOfServers } from "./witness_quorum.ts";
 
-/** The next message to each follower carries the number of the new round. */
+/**
+ * Starts a round in which a quorum confirms that this node is still the leader. The next message to
+ * each follower carries the number of the new round.
+ */
 export function startConfirmationRound(state: ConsensusState): void {
   state.reads.readSequence += 1;
   if (state.lease.promiseMs === 0) return;
@@ -76,6 +79,7 @@ export function startConfirmationRound(state: ConsensusState): void {
   reportLeasePromises(state);
 }
 
+/** Completes the lease promises, age proof and reads that a follower's acknowledgement confirms. */
 export function onRoundAcknowledged(state: ConsensusState): void {
   reportLeasePromises(state);
   maybeFinishAgeProof(state);
@@ -89,7 +93,10 @@ function isRoundConfirmed(state: ConsensusState, round: number): boolean {
   });
 }
 
-/** A leader confirms the read itself. A follower requests the read index from the leader. */
+/**
+ * Handles a local request for the index at which a linearizable read is safe. A leader confirms the
+ * read itself. A follower requests the read index from the leader.
+ */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
   if (state.isWitness) return respondToRead(state, { from: 0, readId }, null);
   if (state.role === "leader") {
@@ -166,8 +173,8 @@ export function receiveReadIndexResponse(
 }
 
 /**
- * Reads wait until the leader has committed an entry in its term. Before that, its commit index may
- * be out of date (Raft paper §8).
+ * Starts a confirmation round for the waiting reads, if it can. Reads wait until the leader has
+ * committed an entry in its term. Before that, its commit index may be out of date (Raft paper §8).
  */
 export function maybeStartReadRound(state: ConsensusState): void {
   const reads = state.reads;
@@ -192,7 +199,10 @@ function maybeFinishReadRound(state: ConsensusState): void {
   maybeStartReadRound(state);
 }
 
-/** Called if a leader change or a lost connection means that reads can no longer be confirmed. */
+/**
+ * Fails all reads that wait for confirmation. Called if a leader change or a lost connection means
+ * that reads can no longer be confirmed.
+ */
 export function failReads(state: ConsensusState): void {
   for (const read of state.reads.drain()) respondToRead(state, read, null);
   for (const readId of state.reads.asked) respondToRead(state, { from: 0, readId }, null);
@@ -220,7 +230,10 @@ function respondToRead(
   else outbox.effects.reads.push({ readId, readIndex, reason: "lost" });
 }
 
-/** The driver must still check that the lease has not expired. */
+/**
+ * True if the leader may serve reads under its lease, without a confirmation round. The driver must
+ * still check that the lease has not expired.
+ */
 export function mayUseLease(state: ConsensusState): boolean {
   return state.committedInTerm && state.transfer === null && !state.lease.isRevoked &&
     !state.isWitness &&

@@ -23,6 +23,7 @@ import { checkWitnessIdle } from "./witness_replication.ts";
 
 type VoteKind = Pick<RequestVoteRequest, "preVote" | "leadershipTransfer">;
 
+/** Handles the election timeout: starts a pre-vote, unless this node must not campaign now. */
 export function stepElectionTimer(state: ConsensusState): void {
   if (state.role === "leader") return;
   if (state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
@@ -80,9 +81,9 @@ function abandonCampaign(state: ConsensusState): void {
 }
 
 /**
- * If the leader's process has exited, this node grants pre-votes and campaigns without waiting for
- * the election timeout. A false report at worst causes a pre-vote that the other nodes reject. A
- * lease promise still applies.
+ * Handles the report that the process of `peer` has exited. If the leader's process has exited,
+ * this node grants pre-votes and campaigns without waiting for the election timeout. A false report
+ * at worst causes a pre-vote that the other nodes reject. A lease promise still applies.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
   if (state.role !== "follower") return;
@@ -150,12 +151,18 @@ function campaign(state: ConsensusState, options: Omit<VoteKind, "preVote">): vo
   countVotes(state);
 }
 
-/** The promise may date from before a restart. */
+/**
+ * Ends this node's lease promise, so that it may vote again. The promise may date from before a
+ * restart.
+ */
 export function stepPromiseTimer(state: ConsensusState): void {
   state.lease.promised = false;
 }
 
-/** Called one election timeout after the last message from the leader. */
+/**
+ * Records that this follower has lost contact with the leader. Called one election timeout after
+ * the last message from the leader.
+ */
 export function stepLeaderContactTimer(state: ConsensusState): void {
   state.follower.leaderContact = false;
   state.follower.turn = "awaited";
@@ -183,6 +190,10 @@ export function stepQuorumTimer(state: ConsensusState): void {
   state.outbox.arm("quorum");
 }
 
+/**
+ * Acts on the votes so far: a won pre-vote starts the election, a won election makes this node the
+ * leader, and a loss ends the campaign.
+ */
 export function countVotes(state: ConsensusState): void {
   const { role } = state;
   assert(role === "candidate" || role === "preCandidate", "a {} tried to count votes", role);

@@ -57,6 +57,10 @@ export function storedIndex(state: ConsensusState, id: NodeId): Index {
   return state.leader.progress.get(id)?.matchIndex ?? 0;
 }
 
+/**
+ * Returns the other members of all retained configurations, and the removed members that the leader
+ * still tracks.
+ */
 export function knownPeers(state: ConsensusState): Member[] {
   const peers = new Map<NodeId, Member>(state.leader.removedMembers);
   for (const { configuration } of state.membership.configurations) {

@@ -27,6 +27,7 @@ import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
+/** Returns the newer data format that all members allow, or null if no upgrade is possible now. */
 export function nextFormat(state: ConsensusState): Format | null {
   const { configuration } = state.membership.latest;
   let format = highestAllowedFormat(state.capabilities);
@@ -51,6 +52,7 @@ function lowestNextFormat({ membership, capabilities }: ConsensusState): Format 
   return skips ? APPLICATION_FORMAT : format + 1;
 }
 
+/** Returns the members that block the upgrade to the next data format, each with the cause. */
 export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
   const next = lowestNextFormat(state);
@@ -64,7 +66,10 @@ export function formatWaits(state: ConsensusState): UpgradeWait[] {
   });
 }
 
-/** Returns null if the member is not connected, or the peer has a different data directory. */
+/**
+ * Returns the data formats and state machine versions that a member has reported. Returns null if
+ * the member is not connected, or the peer has a different data directory.
+ */
 export function capabilitiesOf(
   state: ConsensusState,
   { id, instanceId }: Member,

@@ -45,7 +45,10 @@ export function receiveInstallSnapshotRequest(
   if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
-/** The snapshot may have been sent by a previous leader. */
+/**
+ * Handles a completely received snapshot, and replaces the log unless it already covers that
+ * snapshot. The snapshot may have been sent by a previous leader.
+ */
 export function stepSnapshotReceived(
   state: ConsensusState,
   input: InputOf<"snapshotReceived">,
@@ -74,7 +77,10 @@ export function stepSnapshotReceived(
   respond(state, state.leaderId, request, "installed");
 }
 
-/** A learner may now acknowledge the entries after the snapshot. */
+/**
+ * Records that the state machine has restored the snapshot at `index`. A learner may now
+ * acknowledge the entries after the snapshot.
+ */
 export function stepSnapshotRestored(state: ConsensusState, index: Index): void {
   if (state.follower.restoringIndex !== index) return;
   const before = acknowledgedIndex(state);
@@ -97,12 +103,17 @@ export function receiveInstallSnapshotResponse(
   }
 }
 
+/** Records that the leader has stopped sending a snapshot to a follower. */
 export function stepSnapshotEnded(state: ConsensusState, input: InputOf<"snapshotEnded">): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(input.peer);
   if (progress?.session === input.session && progress.snapshotSending) progress.snapshotEnded();
 }
 
+/**
+ * Records that the log was compacted up to `index`. Followers that lack those entries now need a
+ * snapshot.
+ */
 export function stepCompacted(state: ConsensusState, index: Index): void {
   assert(!state.isWitness, () => `a witness tried to compact its log up to ${index}`);
   // A received snapshot may have replaced the log in the meantime.

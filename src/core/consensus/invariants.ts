@@ -11,6 +11,7 @@ type ObservedConsensusState =
   & Pick<ConsensusState, "currentTerm" | "votedFor" | "role" | "commitIndex">
   & Pick<ConsensusState["log"], "baseIndex" | "lastIndex" | "lastTerm">;
 
+/** Copies the values that `checkStepInvariants` compares with the state after a step. */
 export function captureForInvariants(state: ConsensusState): ObservedConsensusState {
   return {
     currentTerm: state.currentTerm,

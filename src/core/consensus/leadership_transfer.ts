@@ -41,7 +41,10 @@ export function stepTransferLeadership(
   beginTransfer(state, target, source);
 }
 
-/** The leader rejects proposals until the transfer ends. */
+/**
+ * Starts a leadership transfer to `target`, and fails any earlier one. The leader rejects proposals
+ * until the transfer ends.
+ */
 export function beginTransfer(state: ConsensusState, target: NodeId, source: unknown): void {
   failTransfer(state, "replaced");
   state.transfer = { target, source, timeoutNowSent: false };
@@ -71,9 +74,9 @@ function mustWaitForTargetApply(state: ConsensusState, target: NodeId): boolean 
 }
 
 /**
- * TimeoutNow revokes the leader's lease, because voters ignore their lease promises in that
- * election. The lease stays revoked for the term even if the transfer fails, because the message
- * can be delayed indefinitely.
+ * Makes `target` start an election immediately. TimeoutNow revokes the leader's lease, because
+ * voters ignore their lease promises in that election. The lease stays revoked for the term even if
+ * the transfer fails, because the message can be delayed indefinitely.
  *
  * A lease in a later term is safe. A TimeoutNow of term T can only start an election for the next
  * term. After any later leader is elected, a quorum has already voted in that term or moved past
@@ -85,6 +88,7 @@ export function sendTimeoutNow(state: ConsensusState, target: NodeId): void {
   state.outbox.send(target, { type: "timeoutNow", term: state.currentTerm });
 }
 
+/** Fails the leadership transfer after its timeout. */
 export function stepTransferTimer(state: ConsensusState): void {
   const { role, transfer } = state;
   if (role !== "leader") return failTransfer(state, "leader_unknown");
@@ -93,7 +97,10 @@ export function stepTransferTimer(state: ConsensusState): void {
   failTransfer(state, isBehind ? "target_behind" : "timed_out");
 }
 
-/** The new leader may differ from the target. */
+/**
+ * Reports the pending leadership transfer as successful, if there is one. The new leader may differ
+ * from the target.
+ */
 export function completeTransfer(state: ConsensusState, leaderId: NodeId): void {
   const { transfer } = state;
   if (transfer === null) return;

@@ -20,6 +20,7 @@ interface MemberDraft {
 
 export type MemberDrafts = Map<NodeId, MemberDraft>;
 
+/** Applies one membership change to `drafts`. Returns the reason to refuse it, or null. */
 export function applyChange(
   drafts: MemberDrafts,
   change: MemberChange,

@@ -116,8 +116,8 @@ export function beginWaitingChange(state: ConsensusState): boolean {
 }
 
 /**
- * Runs at each heartbeat while a change blocks commits. Refuses the change if it has timed out or
- * too few servers are reachable.
+ * Refuses the waiting membership change if it has timed out or too few servers are reachable. Runs
+ * at each heartbeat while a change blocks commits.
  */
 export function checkWaitingChange(state: ConsensusState): void {
   const { target } = state.change.waiting!;
@@ -167,6 +167,10 @@ export function advanceMembership(state: ConsensusState): void {
   maybeUpgrade(state);
 }
 
+/**
+ * Starts a change that promotes the learners that await a vote and have caught up, if there are
+ * any.
+ */
 export function maybePromote(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { promotions, witness, voters } = configuration;
@@ -182,7 +186,10 @@ export function maybePromote(state: ConsensusState): void {
   });
 }
 
-/** The demoted servers are promoted again after they have caught up. */
+/**
+ * Starts a change that turns the lagging voting servers into learners. The demoted servers are
+ * promoted again after they have caught up.
+ */
 export function demoteLaggingServers(
   state: ConsensusState,
   isLagging: (id: NodeId) => boolean,
@@ -193,6 +200,7 @@ export function demoteLaggingServers(
   beginChangeOrWait(state, { target: withDemoted(configuration, lagging), requester: null });
 }
 
+/** Appends an upgrade of the data format or state machine version, if one is possible now. */
 export function maybeUpgrade(state: ConsensusState): void {
   if (refusalOfAnyChange(state) === null) appendUpgrade(state);
 }
@@ -243,10 +251,12 @@ function handOverLeadership(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
+/** True if the leader considers member `id` reachable. */
 export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.leader.progress.get(id)?.isUp ?? false);
 }
 
+/** True if member `id` has caught up enough to be promoted. */
 export function isCaughtUp(state: ConsensusState, id: NodeId): boolean {
   return hasEntriesForPromotion(state, id) &&
     !delaysPromotion(state, state.leader.progress.get(id)!);

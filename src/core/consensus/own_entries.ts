@@ -22,6 +22,7 @@ import type { ConsensusState } from "./state.ts";
 type Proposal = InputOf<"propose">;
 type OwnEntries = { readonly kind: EntryKind } & Pick<Proposal, "count" | "source">;
 
+/** Appends the proposed entries to the leader's log, or reports why they are refused. */
 export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   const { kind, count, bytes, source } = proposal;
   assert(count > 0, "cannot propose {} entries", count);
@@ -71,7 +72,7 @@ function isFollowerOutOfSpace(state: ConsensusState, id: NodeId): boolean {
   return state.leader.progress.get(id)?.isOutOfSpace ?? false;
 }
 
-/** Returns the index of the last appended entry. */
+/** Appends entries to the leader's log, and returns the index of the last one. */
 export function appendAsLeader(state: ConsensusState, { kind, count, source }: OwnEntries): Index {
   const { currentTerm: term, log, outbox: { effects } } = state;
   const firstIndex = log.lastIndex + 1;
@@ -82,7 +83,10 @@ export function appendAsLeader(state: ConsensusState, { kind, count, source }: O
   return lastIndex;
 }
 
-/** A configuration takes effect immediately (§6). It does not count as uncommitted bytes. */
+/**
+ * Appends a configuration entry to the leader's log, and returns its index. A configuration takes
+ * effect immediately (§6). It does not count as uncommitted bytes.
+ */
 export function appendConfiguration(state: ConsensusState, configuration: Configuration): Index {
   assert(configuration.voters.length > 0, "the configuration has no voters");
   const { latest } = state.membership;

@@ -17,6 +17,7 @@ export function majority(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
+/** True if a majority of the voters passes `test`. A joint configuration needs both majorities. */
 export function hasQuorum(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
@@ -66,7 +67,10 @@ export function isVoter(configuration: Configuration, id: NodeId): boolean {
   );
 }
 
-/** In a joint configuration, prefers the new member record. */
+/**
+ * Returns the member with this id, or null. In a joint configuration, prefers the new member
+ * record.
+ */
 export function memberOf(configuration: Configuration, id: NodeId): Member | null {
   const { voters, learners, votersOld } = configuration;
   // This runs for every message, so avoid building a combined list.

@@ -81,7 +81,10 @@ function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
   return isConfirmed ? responders : null;
 }
 
-/** Every heartbeat starts a confirmation round, which renews leases and age proofs. */
+/**
+ * Makes the leader send a heartbeat to its followers, and arms the timer again. Every heartbeat
+ * starts a confirmation round, which renews leases and age proofs.
+ */
 export function stepHeartbeatTimer(state: ConsensusState): void {
   if (state.role !== "leader") return;
   if (state.change.waiting !== null) {
@@ -100,11 +103,13 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
   state.outbox.arm("heartbeat");
 }
 
+/** Makes the leader send its new commit index to the followers. */
 export function stepCommitNoticeTimer(state: ConsensusState): void {
   state.leader.commitNoticeArmed = false;
   state.leader.commitNoticeDue = state.role === "leader";
 }
 
+/** Records in a follower's `Progress` which entries the driver has sent to it. */
 export function stepSent(state: ConsensusState, input: InputOf<"sent">): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(input.peer);
@@ -113,6 +118,10 @@ export function stepSent(state: ConsensusState, input: InputOf<"sent">): void {
   if (input.bytes > 0) state.tracing?.sentEntries(input.peer, input.lastIndex);
 }
 
+/**
+ * Handles a lost connection: fails the reads that depend on it, and makes the leader probe `peer`
+ * again.
+ */
 export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
   state.reads.dropReadsFrom(peer);
   // A ReadIndex request or response may have been lost too, and the core does not retry it.

@@ -110,12 +110,16 @@ export function becomeLeader(state: ConsensusState): void {
   reportSoftState(state);
 }
 
-/** Called after this node has seen a leader or cast a vote. */
+/**
+ * Ends the early election that follows startup. Called after this node has seen a leader or cast a
+ * vote.
+ */
 export function endStartupElection(state: ConsensusState): void {
   state.follower.awaitsFirstLeader = false;
   state.follower.connectedPeers.clear();
 }
 
+/** Reports the current role, term and leader to the driver. */
 export function reportSoftState(state: ConsensusState): void {
   const { role, currentTerm: term, leaderId } = state;
   state.outbox.effects.softState = { role, term, leaderId };
@@ -137,7 +141,10 @@ function forgetLeader(state: ConsensusState): void {
   failReads(state);
 }
 
-/** A waiting change has no entry in the log yet. */
+/**
+ * Cancels the waiting membership change, and reports `refusal` to its requester. A waiting change
+ * has no entry in the log yet.
+ */
 export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusal): void {
   const requester = state.change.waiting?.requester ?? null;
   state.change.waiting = null;

@@ -123,6 +123,7 @@ export const READ_NAMES = {
   readSequence: "readSequence",
 } as const satisfies NameTable<ReadQueue>;
 
+/** Copies the fields of `owner` that `table` lists into an object, under their stored names. */
 export function saveFields<Owner extends object, Table extends NameTable<Owner>>(
   owner: Owner,
   table: Table,

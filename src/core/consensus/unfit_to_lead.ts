@@ -29,7 +29,7 @@ import { beginTransfer, bestTransferTarget, sendTimeoutNow } from "./leadership_
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
-/** Called if a log sync has stalled or failed. */
+/** Records that a log sync has stalled or failed, and steps down if another server can lead. */
 export function stepStorageStalled(state: ConsensusState): void {
   state.health.storageStalled = true;
   // A leader stays in its role if there is no other voting server to take over.
@@ -37,6 +37,7 @@ export function stepStorageStalled(state: ConsensusState): void {
   stepDown(state);
 }
 
+/** Records that this node's state has diverged, and steps down. */
 export function stepStateDiverged(state: ConsensusState): void {
   state.health.stateDiverged = true;
   stepDown(state);
@@ -51,6 +52,10 @@ function stepDown(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
+/**
+ * Records whether this node's disk is full. A follower notifies the leader, and a leader with a
+ * full disk tries to transfer leadership.
+ */
 export function stepStorageSpace(state: ConsensusState, isFull: boolean): void {
   const hasChanged = state.health.storageFull !== isFull;
   state.health.storageFull = isFull;
@@ -60,7 +65,10 @@ export function stepStorageSpace(state: ConsensusState, isFull: boolean): void {
   transferIfDiskFull(state);
 }
 
-/** A node that is not the leader checks only itself. */
+/**
+ * Returns the ids of the members whose disks are full. A node that is not the leader checks only
+ * itself.
+ */
 export function membersOutOfSpace(state: ConsensusState): NodeId[] {
   const others = [...state.leader.progress].filter(([, { isOutOfSpace }]) => isOutOfSpace);
   const ids = others.map(([id]) => id);

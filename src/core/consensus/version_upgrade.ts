@@ -65,6 +65,7 @@ export function upgradedTo(
   return isBeginning ? { ...upgraded, firstMachineVersion: first } : upgraded;
 }
 
+/** Returns the next state machine version if the leader must test its migration first, or null. */
 export function versionToTry(state: ConsensusState): MachineVersion | null {
   if (state.role !== "leader") return null;
   const next = nextVersion(state, state.membership.latest.configuration.format);

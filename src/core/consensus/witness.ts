@@ -38,8 +38,9 @@ import { isVoter } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
 /**
- * Called after this node has rejected a candidate with an older log while there is no leader. A
- * witness normally campaigns last, but in this case it may be the only node that can win.
+ * Makes a witness campaign now, and does nothing on a server. Called after this node has rejected a
+ * candidate with an older log while there is no leader. A witness normally campaigns last, but in
+ * this case it may be the only node that can win.
  */
 export function campaignIfWitness(state: ConsensusState): void {
   if (state.isWitness && state.role !== "candidate") stepElectionTimer(state);

@@ -34,8 +34,8 @@ export class WitnessProgress {
 }
 
 /**
- * Returns null if the follower is a server. A voting witness starts active, because a new leader
- * does not know which servers are reachable.
+ * Creates the leader's replication state for a witness. Returns null if the follower is a server. A
+ * voting witness starts active, because a new leader does not know which servers are reachable.
  */
 export function newWitnessProgress(
   { configurations, latest }: Membership,

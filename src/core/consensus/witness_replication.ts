@@ -30,8 +30,8 @@ export function isWitnessFollower(progress: Progress): progress is WitnessFollow
 }
 
 /**
- * Called before the leader sends messages. Returns true if an idle witness is due for a heartbeat.
- * Returns false for a server.
+ * Sends the witness a base or resumes its replication, if either is due. Returns true if an idle
+ * witness is due for a heartbeat, and false for a server. Called before the leader sends messages.
  */
 export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: Progress): boolean {
   if (!isWitnessFollower(progress)) return false;
@@ -92,8 +92,8 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessFollower):
 }
 
 /**
- * Runs at each heartbeat. Activates the witness if no quorum of servers has stored the entries that
- * existed at the previous heartbeat.
+ * Activates the witness if no quorum of servers has stored the entries that existed at the previous
+ * heartbeat. Runs at each heartbeat.
  */
 export function checkWitnessNeed(state: ConsensusState): void {
   for (const [id, progress] of state.leader.progress) {
@@ -115,7 +115,10 @@ function checkWitnessNeeded(state: ConsensusState, id: NodeId, progress: Witness
   else if (!serversHaveEntry(state, heartbeatIndex)) activateWitness(state, progress);
 }
 
-/** Called after a connection is lost, so that activation need not wait for the next heartbeat. */
+/**
+ * Activates a voting witness if the reachable servers form no quorum without it. Called after a
+ * connection is lost, so that activation need not wait for the next heartbeat.
+ */
 export function activateWitnessIfNeeded(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
   const { witness } = configuration;
@@ -127,7 +130,7 @@ export function activateWitnessIfNeeded(state: ConsensusState): void {
 }
 
 /**
- * Runs at each quorum check. Makes the witness idle if it was not needed for an election timeout.
+ * Makes the witness idle if it was not needed for an election timeout. Runs at each quorum check.
  */
 export function checkWitnessIdle(state: ConsensusState): void {
   for (const { witness } of state.leader.progress.values()) {
@@ -140,8 +143,9 @@ export function checkWitnessIdle(state: ConsensusState): void {
 }
 
 /**
- * Runs when a follower first reports a full disk. For an active witness, the leader must react
- * before the next heartbeat, because the remaining space is reserved for a change of voters.
+ * Makes the leader handle an active witness whose disk is full. Runs when a follower first reports
+ * a full disk. The leader must react before the next heartbeat, because the remaining space is
+ * reserved for a change of voters.
  */
 export function checkWitnessSpace(state: ConsensusState, progress: Progress): void {
   if (isWitnessFollower(progress) && progress.witness.isActive) handleFullWitness(state, progress);

@@ -2,6 +2,7 @@
 import { cliOnlyAdvice, NEW_SERVER_FIX, type Words } from "../../base/advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
+/** Returns the advice for a node that holds back the upgrade of the data format. */
 export function holdsFormatFix(id: NodeId): Words {
   return {
     program: `start node ${id} without holdFormat`,
@@ -9,6 +10,7 @@ export function holdsFormatFix(id: NodeId): Words {
   };
 }
 
+/** Returns the advice for a node whose disk is full. */
 export function diskFullFix(id: NodeId): Words[] {
   const replace = `or add a node with more disk space, and remove node ${id} only after the new ` +
     "node has become a voter";
@@ -21,6 +23,7 @@ export function diskFullFix(id: NodeId): Words[] {
   ];
 }
 
+/** Returns the advice for a node whose disk has no free inodes. */
 export function noInodesFix(id: NodeId): string {
   return `the disk of node ${id} is out of inodes (see df -i): delete files of other programs, ` +
     "even small ones";
@@ -30,6 +33,7 @@ export function noInodesFix(id: NodeId): string {
 export const DIR_MISSING_FIX =
   "put it back, or back up (raft snapshot save FILE) and replace the node";
 
+/** Returns the advice for a running node whose data directory has disappeared. */
 export function directoryGoneFix(id: NodeId): Words[] {
   const save = "or save the node's data before the process exits";
   const replace = "only after the data is saved, stop the node and replace it";
@@ -46,6 +50,7 @@ export function directoryGoneFix(id: NodeId): Words[] {
   ];
 }
 
+/** Returns the advice to raise the limit that `option` sets. */
 export function raiseLimitFix(option: string): Words {
   const flag = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   const fix = "or start the nodes with a larger";
@@ -62,11 +67,13 @@ export const SEE_STATUS_FIX: Words = {
 export const SAME_CODE_FIX = ". If the node runs other code than the majority, first restart it " +
   "with their code. If the alarm remains, repair the node";
 
+/** Returns the alarm for a node whose state has diverged, with the steps to repair it. */
 export function divergenceMessage(id: NodeId, index: Index, details = ""): string {
   return `${divergenceSummary(id, index)}${details}. If the other voters have a quorum, stop it, ` +
     'run "raft recover rejoin --data DIR" on its data directory, and start it again';
 }
 
+/** Returns the error message for a read on a node whose state has diverged. */
 export function divergedReadMessage(id: NodeId, index: Index): Words {
   return {
     program:

@@ -26,7 +26,10 @@ interface HeartbeatRound {
   readonly wallMs: number;
 }
 
-/** The followers' promise minus a margin for clock drift, counted from when the round was sent. */
+/**
+ * Returns the duration of the leader's lease: the followers' promise minus a margin for clock
+ * drift. It counts from when the round was sent.
+ */
 export function leaseDurationMs(promiseMs: number): number {
   return Math.max(0, promiseMs * (1 - LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS);
 }

@@ -43,7 +43,11 @@ export interface LogContents extends LogBase {
   readonly configurations: readonly IndexedConfiguration[];
 }
 
-/** The log must continue from the snapshot, and must be unchanged since it was opened. */
+/**
+ * Summarizes the stored log and snapshot for starting the Raft core: indexes, terms and
+ * configurations. The log must continue from the snapshot, and must be unchanged since it was
+ * opened.
+ */
 export function logContents(
   log: Log,
   { snapshot, isJoining, isOnDisk }: {

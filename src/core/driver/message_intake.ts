@@ -24,7 +24,12 @@ export interface ReceivedRecords {
   readonly offsets: readonly number[];
 }
 
-/** @throws {ProtocolError} If the payload does not match the fields of the message. */
+/**
+ * Verifies the entries or snapshot data in a peer's frame, and converts it to a message for the
+ * core.
+ *
+ * @throws {ProtocolError} If the payload does not match the fields of the message.
+ */
 export function verifiedMessage(
   frame: Exclude<PeerFrame, DriverMessage>,
 ): Message {

@@ -28,6 +28,7 @@ export interface NodeStart {
   readonly instanceId: InstanceId;
 }
 
+/** Describes the stored state with which a node starts, for an observer. */
 export function nodeStart({ log, snapshots, hardState, directory }: RaftStorage): NodeStart {
   return {
     log,

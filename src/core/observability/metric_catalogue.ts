@@ -214,6 +214,7 @@ const CALL_CODES = [
   ...["OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"],
 ];
 
+/** Returns the Prometheus labels for a gRPC method: its type, service and name. */
 export function grpcLabels(
   { service, method, isStream }: CallReadings,
 ): Readonly<Record<string, string>> {

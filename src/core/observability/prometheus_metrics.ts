@@ -17,7 +17,10 @@ export interface PrometheusMetrics {
   text(): Promise<string>;
 }
 
-/** `read` is called once per scrape. The metrics in `more` are added to the catalogue. */
+/**
+ * Loads prom-client, and returns an object that renders the node's metrics in Prometheus format.
+ * `read` is called once per scrape. The metrics in `more` are added to the catalogue.
+ */
 export async function loadPrometheusMetrics(
   read: () => MetricReadings,
   more: readonly Metric[] = [],

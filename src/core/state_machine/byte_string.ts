@@ -9,6 +9,7 @@ import type { Bytes } from "../../base/types.ts";
 
 const CHARACTERS_PER_CALL = 4096;
 
+/** Converts bytes to a string with one character for each byte. */
 export function toByteString(bytes: Uint8Array): string {
   if (bytes.length <= CHARACTERS_PER_CALL) return bytesToCharacters(bytes);
   let text = "";
@@ -18,6 +19,7 @@ export function toByteString(bytes: Uint8Array): string {
   return text;
 }
 
+/** Converts a string with one character for each byte back to bytes. */
 export function fromByteString(text: string): Bytes {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < bytes.length; i += 1) bytes[i] = text.charCodeAt(i);
@@ -29,6 +31,7 @@ export function endOfPrefix(prefix: string): string {
   return `${prefix}\u0100`;
 }
 
+/** True if `one` sorts strictly before `other`, byte by byte. */
 export function comesBefore(one: Uint8Array, other: Uint8Array): boolean {
   const length = Math.min(one.length, other.length);
   for (let i = 0; i < length; i += 1) if (one[i] !== other[i]) return one[i]! < other[i]!;

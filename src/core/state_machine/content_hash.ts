@@ -22,8 +22,9 @@ const SECOND_FACTOR = 0xc2b2ae35;
 export const HASH_SEED = 0x52414654;
 
 /**
- * For an empty range, the result is a constant that does not depend on `hash`. The hashes of
- * formats 1 to 8 include this flaw, so it must stay. Use `hashKey` for bytes that may be empty.
+ * Adds the bytes from `start` to `end` to a running 32-bit hash. For an empty range, the result is
+ * a constant that does not depend on `hash`. The hashes of formats 1 to 8 include this flaw, so it
+ * must stay. Use `hashKey` for bytes that may be empty.
  */
 export function hashBytes(
   hash: number,
@@ -109,6 +110,7 @@ function hashLarge(hash: number, bytes: Uint8Array): number {
   return hashInteger(hashInteger(hash, crc32(bytes)), bytes.length);
 }
 
+/** Adds a string with one character for each byte to a running 32-bit hash. */
 export function hashByteString(hash: number, text: string): number {
   let sum = hash;
   for (let at = 0; at < text.length; at += 1) {
@@ -118,7 +120,10 @@ export function hashByteString(hash: number, text: string): number {
   return hashInteger(sum, text.length);
 }
 
-/** Equivalent to `hashByteString`, but takes an array. */
+/**
+ * Adds the bytes of a key to a running 32-bit hash. Equivalent to `hashByteString`, but takes an
+ * array.
+ */
 export function hashKey(
   hash: number,
   bytes: Uint8Array,
@@ -133,7 +138,7 @@ export function hashKey(
   return hashInteger(sum, end - start);
 }
 
-/** The integer may exceed 32 bits. */
+/** Adds an integer to a running 32-bit hash. The integer may exceed 32 bits. */
 export function hashInteger(hash: number, integer: number): number {
   const low = integer | 0;
   let sum = Math.imul(hash ^ low, FIRST_FACTOR);
@@ -151,7 +156,7 @@ export function finishHash(hash: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
-/** Never returns 0, because 0 means "no digest". */
+/** Finishes a running hash as a digest. Never returns 0, because 0 means "no digest". */
 export function toDigest(hash: number): number {
   return finishHash(hash) || 1;
 }

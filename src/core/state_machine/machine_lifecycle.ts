@@ -14,6 +14,7 @@ import { asMethod } from "./store_adapter.ts";
 
 type Lifecycle = Pick<StateMachine, "openState" | "closeState">;
 
+/** True if the state machine has `openState` or `closeState`. */
 export function hasLifecycle(machine: Lifecycle): boolean {
   return typeof machine.openState === "function" || typeof machine.closeState === "function";
 }

@@ -83,6 +83,7 @@ export interface PersistentStateMachine extends StateMachine {
   closeFiles(): Promise<void>;
 }
 
+/** True if the state machine keeps its state in its own files. */
 export function isPersistent(machine: object): machine is PersistentStateMachine {
   const { openFiles, saveState } = machine as Partial<PersistentStateMachine>;
   return typeof openFiles === "function" && typeof saveState === "function";

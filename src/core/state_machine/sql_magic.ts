@@ -10,12 +10,18 @@ import type { ByteSource } from "./byte_source.ts";
 const SQL_MAGIC = new TextEncoder().encode("RSQL");
 const PAGE_BYTES = 4096;
 
-/** `source` must be at the state machine's own bytes, and stays there. */
+/**
+ * True if the snapshot belongs to the SQL store. `source` must be at the state machine's own bytes,
+ * and stays there.
+ */
 export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
   return hasSqlMagic(await source.peek(SQL_MAGIC.length));
 }
 
-/** Returns true if keys follow the pages. docs/internals/formats.md has the snapshot's layout. */
+/**
+ * Reads past the database pages in a snapshot of the SQL store. Returns true if keys follow the
+ * pages. docs/internals/formats.md has the snapshot's layout.
+ */
 export async function skipPages(source: ByteSource): Promise<boolean> {
   const header = await source.read(32);
   const [pageCount, stagedCount] = [getUint32(header, 16), getUint32(header, 28)];

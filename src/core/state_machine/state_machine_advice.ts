@@ -25,7 +25,7 @@ export function describeKind(kind: MachineKind | undefined): string {
     : "an unknown kind of state machine";
 }
 
-/** Advice for a node that must run a state machine of the kind `needed`. */
+/** Returns the advice for a node that must run a state machine of the kind `needed`. */
 export function otherKindFix(needed: MachineKind, own?: MachineKind): Words {
   if (needed === MachineKind.sql) {
     return {
@@ -55,6 +55,7 @@ export function otherKindFix(needed: MachineKind, own?: MachineKind): Words {
   };
 }
 
+/** Creates the error for a SQL store that was imported from another copy of this library. */
 export function otherLibraryCopyError(): InvalidRequestError {
   return new InvalidRequestError(
     "Cannot use a SQL store from another copy of the library: it would not recognize this " +
@@ -80,6 +81,7 @@ export function noSqlStoreError(): InvalidRequestError {
   });
 }
 
+/** Creates the error for a SQL node that tries to join a release without the SQL store. */
 export function olderClusterError(address: string): DeniedError {
   return new DeniedError(
     `Cannot join ${address} with the SQL store: that node's raft release has no SQL store`,
@@ -90,6 +92,7 @@ export function olderClusterError(address: string): DeniedError {
   );
 }
 
+/** Creates the error for a client that proposes a change of database pages directly. */
 export function pageChangeError(): InvalidRequestError {
   return new InvalidRequestError(
     "Cannot propose a change of database pages: only SQL statements may change them",
@@ -106,7 +109,10 @@ export const NEWER_MACHINE_FIX: readonly Words[] = [
   "version cannot be downgraded",
 ];
 
-/** Advice for a release that dropped a version of which the nodes in `where` still have data. */
+/**
+ * Returns the advice for a release that dropped a version of which the nodes in `where` still have
+ * data.
+ */
 export function olderRulesFix(where: string): Words[] {
   return [
     "run a release that still supports the older state machine version",
@@ -122,6 +128,7 @@ export function olderRulesFix(where: string): Words[] {
 /** Leaves space for the advice within `STUCK_REASON_LENGTH_MAX`. */
 const COMMAND_NAMES_LENGTH_MAX = 400;
 
+/** Explains that replaying the log gave another state than before the restart, and what to do. */
 export function replayDiffersReason(first: Index, last: Index, names: readonly string[]): string {
   const all = names.join(", ") || "none";
   const shown = all.slice(0, COMMAND_NAMES_LENGTH_MAX);
@@ -135,6 +142,7 @@ export function replayDiffersReason(first: Index, last: Index, names: readonly s
     "pauses effects";
 }
 
+/** Explains that this node's code gives another state than the leader had, and what to do. */
 export function leaderDiffersReason(index: Index, leaderId: NodeId): string {
   return `this node's code produces another state than node ${leaderId} had as the leader. A ` +
     "handler has changed, or is not deterministic. Start the code that the leader ran, and make " +
@@ -142,6 +150,7 @@ export function leaderDiffersReason(index: Index, leaderId: NodeId): string {
     `--accept-replay ${index} (acceptReplay in a program), which also pauses effects`;
 }
 
+/** Returns the report that this node's snapshot has replaced a former leader's different state. */
 export function stateReplacedMessage(index: Index, leaderId: NodeId): string {
   return `this node's snapshot has replaced the different state that node ${leaderId} had as the ` +
     `leader at entry ${index}. Results that clients received up to that entry may no longer ` +
@@ -179,6 +188,10 @@ export interface PastEntry {
   readonly unknown: readonly NodeId[];
 }
 
+/**
+ * Returns the advice for nodes that cannot apply an entry. It depends on whether other nodes have
+ * applied it.
+ */
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
   const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
@@ -202,6 +215,7 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
     "release of your code, the new code must produce the same result";
 }
 
+/** Returns the alarm for nodes that cannot apply an entry, with the reason and the advice. */
 export function stuckMessage(
   ids: readonly NodeId[],
   { reason, ...past }: PastEntry & { readonly reason: string },
@@ -220,10 +234,12 @@ export function describeQuotaUsage(usedBytes: number, quotaBytes: number): strin
   return `the store has ${used} ${name}, and its quota is ${quota} ${name}`;
 }
 
+/** Returns the status note about the store's quota, with the advice to free space or raise it. */
 export function quotaNote(state: string, use: string): string {
   return `${state}: ${use}; delete unused keys, or raise the quota: raft quota set SIZE`;
 }
 
+/** Returns the advice for a store that has reached its quota. */
 export function quotaFix(bytesToFree: number): Words[] {
   const more = "if the nodes have enough memory, raise the quota";
   const bytes = `${counted(bytesToFree, "byte")}`;

@@ -23,6 +23,7 @@ const METHOD_HOOKS = [
 ];
 const HOOKS = [...METHOD_HOOKS, "lastDigest", "snapshotBytes", "access", "watches"];
 
+/** Wraps a state machine as a `Store`, with its kind and its optional hooks. */
 export function toStore(machine: HookedStateMachine): Store {
   const { original: _, ...declared } = builtInParts(machine) ?? { kind: "custom" };
   const store: Store = { ...DEFAULT_PARTS, ...declared, machine };
@@ -37,7 +38,10 @@ export function hookNamesOf({ kind, machine, access, watches }: Store): string[]
   return [...methods, ...access ? ["access"] : [], ...watches ? ["watches"] : []];
 }
 
-/** Returns undefined if an optional method is absent, or if its name holds another value. */
+/**
+ * Returns `member` if it is a function. Returns undefined if an optional method is absent, or if
+ * its name holds another value.
+ */
 export function asMethod<Method>(member: Method): Method | undefined {
   return typeof member === "function" ? member : undefined;
 }
@@ -152,12 +156,18 @@ function askHook<Argument, Result>(
   }
 }
 
-/** The default state machine is the key-value store. */
+/**
+ * Returns which built-in store `machine` is, or `custom`. The default state machine is the
+ * key-value store.
+ */
 export function storeKindOf(machine: object | undefined): Store["kind"] {
   return machine === undefined ? "keyValue" : builtInParts(machine)?.kind ?? "custom";
 }
 
-/** Bypasses the `get` trap of a proxy, because an application's trap may accept only strings. */
+/**
+ * Returns the parts that a built-in store declares, or undefined for a custom state machine.
+ * Bypasses the `get` trap of a proxy, because an application's trap may accept only strings.
+ */
 export function builtInParts(machine: object): BuiltInParts | undefined {
   // A wrapper of the SQL store must already forward symbols.
   if (START_SERVICE in machine) return Reflect.get(machine, BUILT_IN);
@@ -165,16 +175,19 @@ export function builtInParts(machine: object): BuiltInParts | undefined {
     Reflect.get(Object.getPrototypeOf(machine) ?? {}, BUILT_IN, machine);
 }
 
+/** True if `machine` is a built-in store with a SQL database. */
 export function hasDatabase(machine: object | undefined): boolean {
   return Boolean(machine && builtInParts(machine)?.database);
 }
 
+/** Returns the state machine's hooks for stamps, or null if it has none. */
 export function stampingOf(machine: object): MachineStamping | null {
   const { stamping } = machine as { readonly stamping?: MachineStamping };
   // A custom state machine may have an unrelated field of this name.
   return typeof stamping?.useUpgradeStamp === "function" ? stamping : null;
 }
 
+/** Returns the state machine's agenda of timers and effects, or null if it has none. */
 export function agendaOf(machine: object): MachineAgenda | null {
   return stampingOf(machine) && ((machine as { readonly agenda?: MachineAgenda }).agenda ?? null);
 }

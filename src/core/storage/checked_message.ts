@@ -41,6 +41,7 @@ interface ChecksummedMessage {
   readonly message: Uint8Array;
 }
 
+/** Prefixes `message` with a header that has a magic number, a format version and checksums. */
 export function encodeChecksummed(header: ChecksummedHeader, message: Uint8Array): Bytes {
   const magic = new TextEncoder().encode(header.magic);
   assert(
@@ -72,7 +73,10 @@ export function checksummedSize(magic: string, bytes: Uint8Array): number | stri
   return CHECKED_HEADER_BYTES + getUint32(bytes, 12);
 }
 
-/** Returns an error message if the bytes are invalid. */
+/**
+ * Verifies and unwraps the output of `encodeChecksummed`. Returns an error message if the bytes are
+ * invalid.
+ */
 export function decodeChecksummed(magic: string, bytes: Uint8Array): ChecksummedMessage | string {
   const end = checksummedSize(magic, bytes);
   if (typeof end === "string") return end;

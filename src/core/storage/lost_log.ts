@@ -24,7 +24,10 @@ interface Storage extends Pick<RaftStorage, "directory" | "hardState" | "log"> {
   readonly snapshot: SnapshotMeta | null;
 }
 
-/** Also records the kind of the log for the next start. */
+/**
+ * Throws a BadDataError if the node's custom log was lost or exchanged since the last run. Also
+ * records the kind of the log for the next start.
+ */
 export async function checkLogNotLost(
   files: FileSystem,
   storage: Storage,

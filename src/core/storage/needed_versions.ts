@@ -20,6 +20,7 @@ interface LogOutline {
 }
 
 /**
+ * Returns the range of state machine versions that is needed to replay a snapshot and a log.
  * Returns null if any version works. The range starts at the snapshot's version or, without a
  * snapshot, at the version with which the cluster started.
  */
@@ -40,8 +41,9 @@ export function versionsNeededBy(
 }
 
 /**
- * Like {@linkcode versionsNeededBy}, for a log that is unchanged since it was opened. If `isExact`
- * is false, the log is assumed to contain a command and is not read.
+ * Returns the state machine versions that are needed to replay `log`, like
+ * {@linkcode versionsNeededBy}. The log must be unchanged since it was opened. If `isExact` is
+ * false, the log is assumed to contain a command and is not read.
  */
 export async function neededVersions(
   log: Log,
@@ -55,10 +57,12 @@ export async function neededVersions(
   return versionsNeededBy({ configurations, firstForMachine: first }, snapshot);
 }
 
+/** True if entries of this kind are applied to the state machine: commands and ticks. */
 export function isForMachine(kind: EntryKind): boolean {
   return kind === EntryKind.command || kind === EntryKind.tick;
 }
 
+/** Returns the index of the first command or tick in the range, or null if there is none. */
 export async function firstForMachine(
   log: Log,
   { firstIndex, lastIndex }: Pick<Log, "firstIndex" | "lastIndex">,

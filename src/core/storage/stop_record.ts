@@ -24,7 +24,10 @@ const RECORD_BYTES_MAX = 64;
 /** The final newline shows that the write was complete. */
 const RECORD_PATTERN = /^(\d+) (\d+) (\d+)\n$/;
 
-/** Returns null after a crash, or if an older release wrote the file. The file must exist. */
+/**
+ * Reads where the custom log ended at the last clean stop. Returns null after a crash, or if an
+ * older release wrote the file. The file must exist.
+ */
 export async function readStopRecord(files: FileSystem, path: string): Promise<StopRecord | null> {
   const file = await files.open(`${path}/${CUSTOM_LOG_MARK}`, "read");
   const bytes = new Uint8Array(RECORD_BYTES_MAX);
@@ -34,7 +37,10 @@ export async function readStopRecord(files: FileSystem, path: string): Promise<S
   return { lastIndex: Number(match[1]), lastTerm: Number(match[2]), currentTerm: Number(match[3]) };
 }
 
-/** Ignores a file error, such as a full disk. The next start then proceeds as after a crash. */
+/**
+ * Records where the custom log ends, at a clean stop. Ignores a file error, such as a full disk.
+ * The next start then proceeds as after a crash.
+ */
 export async function saveStopRecord(
   files: FileSystem,
   path: string,

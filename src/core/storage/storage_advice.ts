@@ -91,6 +91,7 @@ function interruptedCommandAdvice(path: string, command: string, args: string): 
   ];
 }
 
+/** Returns the error message and advice for a directory whose recovery was interrupted. */
 export function recoveryInterrupted(path: string, id: NodeId, clusterId: ClusterId): Interruption {
   return interruptedCommandAdvice(
     path,
@@ -99,10 +100,12 @@ export function recoveryInterrupted(path: string, id: NodeId, clusterId: Cluster
   );
 }
 
+/** Returns the error message and advice for a directory whose rejoin was interrupted. */
 export function rejoinInterrupted(path: string): Interruption {
   return interruptedCommandAdvice(path, "recover rejoin", `--data ${path}`);
 }
 
+/** Returns the error message and advice for a directory whose restore was interrupted. */
 export function restoreInterrupted(path: string): Interruption {
   const [message, fix] = interruptedCommandAdvice(
     path,
@@ -117,13 +120,19 @@ export function restoreInterrupted(path: string): Interruption {
 /** Advice for a directory that cannot be used to recover a cluster. */
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
-/** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
+/**
+ * Returns the advice to simply start a node that is a quorum by itself. A recovery would create a
+ * second cluster.
+ */
 export function justStartFix(path: string, id: NodeId, flags: readonly string[]): string {
   const rest = flagsText([...rescueCopyFlags(path), ...flags]);
   return `start it: raft start --id ${id} --data ${shellQuote(path)}${rest}`;
 }
 
-/** `file` records that TLS is required, and `flags` are the TLS flags of the last run. */
+/**
+ * Returns the advice for a node that was started without the TLS that it requires. `file` records
+ * that TLS is required, and `flags` are the TLS flags of the last run.
+ */
 export function tlsRequiredFix(file: string, flags: readonly string[]): Words[] {
   const disable = "to disable TLS, first restart every node with its certificate and with";
   return [
@@ -176,6 +185,7 @@ export const REJOIN_SPACE_FIX: readonly string[] = [
   "or fetch all data from the other members again: --keep-nothing",
 ];
 
+/** Returns the advice for a data directory that belongs to another node, `owner`. */
 export function otherNodeFix(owner: NodeId): Words[] {
   return [
     {
@@ -189,6 +199,7 @@ export function otherNodeFix(owner: NodeId): Words[] {
   ];
 }
 
+/** Returns the advice for a data directory that belongs to another cluster, `owner`. */
 export function otherClusterFix(owner: string): Words[] {
   return [
     {
@@ -203,7 +214,7 @@ export function otherClusterFix(owner: string): Words[] {
   ];
 }
 
-/** Advice for a data directory with files that the node's OS user cannot access. */
+/** Returns the advice for a data directory with files that the node's OS user cannot access. */
 export function foreignFilesFix(
   { path, user, owner, closedAbove, linked, hasHardLinks }: {
     readonly path: string;
@@ -243,7 +254,10 @@ export function foreignFilesFix(
   ];
 }
 
-/** Advice for root, if a user's data directory links to files that the user does not own. */
+/**
+ * Returns the advice for root, if a user's data directory links to files that the user does not
+ * own.
+ */
 export function foreignLinksFix(userId: number): string[] {
   return [
     `run this as that user: sudo -u '#${userId}' raft …`,
@@ -252,6 +266,7 @@ export function foreignLinksFix(userId: number): string[] {
   ];
 }
 
+/** Returns the advice for a snapshot file that cannot be used because it is encrypted. */
 export function encryptedSnapshotFix(path: string): Words[] {
   return [`decrypt it first: age -d -i KEY_FILE -o plain.snapshot ${shellQuote(path)}`, {
     program: "or restore it from its destination: call restoreBackup() with file and key",

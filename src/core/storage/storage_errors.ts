@@ -79,7 +79,10 @@ export function isFileInUse(error: unknown): boolean {
   return error instanceof FileInUseError || (error instanceof Error && isFileInUse(error.cause));
 }
 
-/** True if the error may be temporary. */
+/**
+ * True if the error reports a condition that may be temporary: a full disk, too many open files, a
+ * file in use, or a lost directory.
+ */
 export function isResourceShortage(error: unknown): error is FileError {
   if (isDiskFull(error) || error instanceof LostDirectoryError) return true;
   if (error instanceof FileInUseError) return true;

@@ -45,6 +45,7 @@ export function describeLogGap(
   return `starts at index ${firstIndex}, and ${what}`;
 }
 
+/** Throws a BadDataError if entries are missing between the snapshot and the log. */
 export function checkNoGap(log: Log, snapshot: SnapshotMeta | null): void {
   const gap = describeLogGap(log, snapshot);
   if (gap === null) return;
@@ -98,8 +99,8 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
 }
 
 /**
- * Like {@linkcode restartLog}, after a snapshot from the leader. If a witness's log ends before the
- * snapshot, one truncation is enough, which saves syncs.
+ * Durably empties the log after a snapshot from the leader, like {@linkcode restartLog}. If a
+ * witness's log ends before the snapshot, one truncation is enough, which saves syncs.
  */
 export function restartLogAfter(log: Log, snapshot: SnapshotMeta): Promise<void> {
   const { lastIncludedIndex, isBase = false } = snapshot;
@@ -137,6 +138,7 @@ export function describeStaleTerm(
   return `its term is ${currentTerm}, but entry ${index} has term ${term}`;
 }
 
+/** Throws a BadDataError if the log or the snapshot has a higher term than the hard state. */
 export function checkTerm(state: HardState, log: Log, snapshot: SnapshotMeta | null): void {
   const lastTerm = log.recovery.termRuns.at(-1)?.term ?? 0;
   const stale = describeStaleTerm(state, { lastIndex: log.lastIndex, lastTerm }, snapshot);

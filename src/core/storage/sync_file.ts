@@ -21,8 +21,9 @@ export function syncFile(file: Pick<File, "sync">): Promise<void> {
 }
 
 /**
- * The system locks a file during a truncation, which takes seconds for gigabytes. A synchronous
- * read of that file would block the event loop for as long. A crash can leave any size in between.
+ * Shrinks a file to `bytes` with several small truncations. The system locks a file during a
+ * truncation, which takes seconds for gigabytes. A synchronous read of that file would block the
+ * event loop for as long. A crash can leave any size in between.
  */
 export async function truncateInSteps(file: File, bytes: number): Promise<void> {
   let size = await file.size();
@@ -52,6 +53,7 @@ export async function rewriteFile(file: File, range: FileRange): Promise<void> {
   await syncFile(file);
 }
 
+/** Overwrites a range of a file with zeros, and syncs it. */
 export async function zeroFile(file: File, range: FileRange): Promise<void> {
   const zeros = allocateSliceBuffer(range);
   for (let at = range.start; at < range.end; at += zeros.length) {

@@ -18,6 +18,7 @@ const WARN_SHARE = 1 / 5;
 /** Warn earlier for a CA certificate, because every node and client must get the new CA first. */
 const AUTHORITY_WARN_MS_MAX = 90 * DAY_MS;
 
+/** True if a certificate expires soon enough for a warning. */
 export function isRenewalDue(
   { startsAtMs, expiresAtMs }: { readonly startsAtMs: number; readonly expiresAtMs: number },
   { nowMs, isAuthority }: { readonly nowMs: number; readonly isAuthority: boolean },
@@ -34,7 +35,10 @@ export interface ValidityProblem {
   readonly isOfAuthority: boolean;
 }
 
-/** Returns null if the local certificate and its CA chain are all valid at `nowMs`. */
+/**
+ * Returns which certificate has expired or is not yet valid, and its date. Returns null if the
+ * local certificate and its CA chain are all valid at `nowMs`.
+ */
 export function validityProblem(facts: TlsFacts, nowMs: number): ValidityProblem | null {
   const { own, signers = [] } = facts;
   // The last item covers CA certificates that are in the chain file but not on the path to the
@@ -62,6 +66,7 @@ export function formatTimeLeft(leftMs: number): string {
   return days > 1 ? `${days} days` : hours > 1 ? `${hours} hours` : "an hour or less";
 }
 
+/** Returns the message that a peer's certificate or its CA has expired. */
 export function expiryReason(
   { commonName, expiresAtMs }: Pick<PeerCertificate, "commonName" | "expiresAtMs">,
 ): string {

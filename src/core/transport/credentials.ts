@@ -334,6 +334,7 @@ function isSameTls(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
+/** Adapts a file system for reading TLS files, with a limit on their size. */
 export function readableFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),

@@ -49,7 +49,10 @@ export interface DialedConnection {
   readonly handOver: (handler: ByteStreamHandler) => void;
 }
 
-/** A `targetNodeId` of 0 accepts any node at the address. */
+/**
+ * Builds the handshake message with which a client connects. A `targetNodeId` of 0 accepts any node
+ * at the address.
+ */
 export function helloOfClient(
   { clusterId, clusterName }: { readonly clusterId: ClusterId | ""; readonly clusterName: string },
   targetNodeId: NodeId = 0,

@@ -11,6 +11,7 @@ import { splitAddress } from "../../base/address.ts";
 import type { PeerCertificate } from "../../base/runtime/runtime.ts";
 import { type Address, ANY_ID, type NodeId } from "../../base/types.ts";
 
+/** Returns the id in a common name of the form `node-N`, or null. */
 export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">): NodeId | null {
   const [, id] = /^node-([1-9]\d*)$/.exec(commonName) ?? [];
   return id === undefined ? null : Number(id);
@@ -19,6 +20,7 @@ export function nodeNamedBy({ commonName }: Pick<PeerCertificate, "commonName">)
 /** `raft tls host` creates certificates whose common name is this prefix followed by the host. */
 export const HOST_NAME_PREFIX = "host-";
 
+/** Returns the host in the common name of a host certificate, or null for any other certificate. */
 export function hostNamedBy(
   { commonName, isForServers }: Pick<PeerCertificate, "commonName" | "isForServers">,
 ): string | null {
@@ -37,7 +39,10 @@ export function nameProblem(certificate: PeerCertificate, id: NodeId): string | 
   return certificate.isForServers ? null : `${what} is for clients, not for a node`;
 }
 
-/** Like {@linkcode nameProblem}, for an incoming connection from the node at `address`. */
+/**
+ * Returns why the certificate of an incoming connection cannot belong to node `id` at `address`, or
+ * else null. It extends {@linkcode nameProblem} with a check of the host.
+ */
 export function dialerProblem(
   certificate: PeerCertificate,
   { id, address }: { readonly id: NodeId; readonly address: Address | "" },
@@ -50,6 +55,9 @@ export function dialerProblem(
     : `${host} (the host of node ${id}), and its common name is not node-${id}`;
 }
 
+/**
+ * Returns an error message if the certificate is not valid for the host of `address`, or else null.
+ */
 export function hostProblem(
   { commonName, hosts }: PeerCertificate,
   address: Address | "",

@@ -7,7 +7,10 @@ import { sha256OfText } from "../../base/runtime/sha256.ts";
 
 const DIGITS = 12;
 
-/** Depends only on the ids, and not on their order or on the comments of the list. */
+/**
+ * Returns a short hash of a revocation list. It depends only on the ids, and not on their order or
+ * on the comments of the list.
+ */
 export function revocationDigest(ids: ReadonlySet<string>): string {
   return sha256OfText([...ids].sort((a, b) => a < b ? -1 : 1).join()).slice(0, DIGITS);
 }

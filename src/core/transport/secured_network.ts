@@ -14,8 +14,9 @@ import {
 import type { Credentials } from "./credentials.ts";
 
 /**
- * Each new connection uses the credentials that are current at that time, and ends if they no longer
- * trust its peer. If `isOptional` is true, plaintext connections are also allowed for peers without TLS.
+ * Wraps `network` so that it connects and listens with TLS. Each new connection uses the
+ * credentials that are current at that time, and ends if they no longer trust its peer. If
+ * `isOptional` is true, plaintext connections are also allowed for peers without TLS.
  */
 export function securedNetwork(
   network: Network,

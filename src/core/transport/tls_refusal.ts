@@ -8,13 +8,19 @@ import type { ReasonCode } from "../../base/reason_codes.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
 import { encodeHandshake } from "../wire/messages/hello_codec.ts";
 
-/** Reveals only the reason, because the other side is not authenticated. */
+/**
+ * Encodes the handshake response that rejects a connection because of TLS. It reveals only the
+ * reason, because the other side is not authenticated.
+ */
 export function writeTlsRefusal(reason: string, reasonCode?: ReasonCode): Uint8Array {
   const reply: HelloReply = { ...refuseHello("noCommonVersion", reason), reasonCode };
   return encodeHandshake({ type: "helloReply", reply });
 }
 
-/** A real protocol version mismatch has a non-zero node id. */
+/**
+ * True if the handshake response is a rejection from `writeTlsRefusal`. A real protocol version
+ * mismatch has a non-zero node id.
+ */
 export function isTlsRefusal({ refusal, nodeId }: HelloReply): boolean {
   return refusal === "noCommonVersion" && nodeId === 0;
 }

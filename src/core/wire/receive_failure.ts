@@ -7,7 +7,10 @@ import { ProtocolError } from "../../base/errors.ts";
 import { ForeignBytesError } from "./format/frame.ts";
 import { RefusedByDialerError } from "./messages/hello_codec.ts";
 
-/** A decoder error describes only the malformed data, so this function adds who sent that data. */
+/**
+ * Returns the text to report for an error in receiving a message. A decoder error describes only
+ * the malformed data, so this function adds who sent that data.
+ */
 export function describeReceiveFailure(error: Error): string {
   const explainsItself = error instanceof ForeignBytesError ||
     error instanceof RefusedByDialerError;

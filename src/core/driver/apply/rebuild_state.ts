@@ -15,7 +15,10 @@ import { beginSnapshot } from "../../state_machine/machine_snapshot.ts";
 /** The process can be paused again during the replay. */
 const ATTEMPTS_MAX = 3;
 
-/** Ends at the applied index of `loop`, or at a newer snapshot. */
+/**
+ * Rebuilds the state machine from the newest snapshot and the log. Ends at the applied index of
+ * `loop`, or at a newer snapshot.
+ */
 export async function rebuildState(
   options: DriverOptions,
   loop: ApplyLoop,

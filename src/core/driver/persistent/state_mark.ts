@@ -37,6 +37,7 @@ export interface StateMark extends LogGrowth {
   readonly tables: readonly Uint8Array[];
 }
 
+/** Encodes the mark that records the log position of a persistent state machine's files. */
 export function encodeMark(mark: StateMark): Uint8Array {
   const numbers = new Uint8Array(NUMBERS_BYTES);
   putUint64(numbers, 0, mark.bytesSinceSnapshot);
@@ -47,7 +48,10 @@ export function encodeMark(mark: StateMark): Uint8Array {
   return encodeChecksummed({ magic: MAGIC, formatVersion: FORMAT_VERSION, generation: 0 }, body);
 }
 
-/** Throws if the mark is corrupt or has another format. */
+/**
+ * Decodes the mark that records the log position of a persistent state machine's files. Throws if
+ * the mark is corrupt or has another format.
+ */
 export function decodeMark(bytes: Uint8Array): StateMark {
   const checked = decodeChecksummed(MAGIC, bytes);
   if (typeof checked === "string") throw new Error(`the saved log position is damaged: ${checked}`);

@@ -198,7 +198,10 @@ export class AdmissionControl {
   }
 }
 
-/** Returns null if no member blocks the upgrade to the `needed` state machine version. */
+/**
+ * Returns the refusal of a command that needs the state machine version `needed`, or null if no
+ * member blocks the upgrade to it.
+ */
 export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
   const version = machineVersionOf(consensus.configuration);
   const waits = needed > version ? consensus.versionWaits(needed).map(describeUpgradeWait) : [];

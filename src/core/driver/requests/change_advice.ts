@@ -30,6 +30,7 @@ interface RefusalText {
 const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": "add a witness" };
 const REMOVE_FIRST = "remove it first, or use another id";
 
+/** Returns the message, reasons and advice for a refused membership change. */
 export function describeRefusal({ cause }: ChangeRefusal): RefusalText {
   return { message: refusalMessage(cause), why: [], ...refusalDetails(cause) };
 }
@@ -195,6 +196,7 @@ function refusalDetails(cause: RefusalCause): Partial<RefusalText> {
   }
 }
 
+/** Returns the advice to change only the address of member `id`. */
 export function setAddressFix(id: NodeId, address: Address): Words {
   return {
     program: 'to change only its address: changeMembership with the action "setAddress"',
@@ -202,6 +204,7 @@ export function setAddressFix(id: NodeId, address: Address): Words {
   };
 }
 
+/** Returns the advice for the promotion of a node that has not caught up. */
 export function notCaughtUpFix(id: NodeId): Words {
   return {
     program: `wait until node ${id} has caught up, or promote it in a separate change`,

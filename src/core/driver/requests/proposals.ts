@@ -284,6 +284,7 @@ export class BacklogLimiter {
   }
 }
 
+/** Returns the total size of the log records for the proposals. */
 export function proposalsBytes(proposals: readonly Proposal[]): number {
   let bytes = 0;
   for (const { commandId, command } of proposals) {
@@ -292,7 +293,10 @@ export function proposalsBytes(proposals: readonly Proposal[]): number {
   return bytes;
 }
 
-/** Each record's payload is the command id followed by the command. */
+/**
+ * Encodes the proposals as a batch of log records. Each record's payload is the command id followed
+ * by the command.
+ */
 export function encodeProposals(
   proposals: readonly Proposal[],
   header: BatchHeader,

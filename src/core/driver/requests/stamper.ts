@@ -36,12 +36,13 @@ interface StampedBatch {
   readonly refused: (readonly [Proposal, StampRefusal | RaftError])[];
 }
 
-/** False if the configuration cannot cause a call of `upgrade` that takes a stamp. */
+/** True if the configuration can cause a call of `upgrade` that takes a stamp. */
 export function needsStamp(configuration: Configuration): boolean {
   const mayUpgrade = machineVersionOf(configuration) > MACHINE_VERSION_MIN;
   return mayUpgrade && configuration.format >= TYPED_FORMAT;
 }
 
+/** Creates a stamp from the clock reading and a new random seed. */
 export function newStamp(random: Random, { wallMs, isAgreed }: ClockReading): Stamp {
   const seed = randomHexId(random) + randomHexId(random);
   return { wallMs: Math.max(0, wallMs), isAgreed, seed };

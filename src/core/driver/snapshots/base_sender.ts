@@ -12,6 +12,9 @@ import { encodeWitnessBase } from "../../storage/snapshots/snapshot_format.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { LogTime } from "../log_time.ts";
 
+/**
+ * Sends a witness a base, which is a snapshot without state. Does nothing if it is not connected.
+ */
 export function sendWitnessBase(
   { to, term, session, base }: SendBase,
   { transport, random, clusterId, logTime, observer }:

@@ -174,6 +174,7 @@ function digestKindOf(bytes: Uint8Array, offset: number): DigestKind {
   return requestIssueTimeMs(bytes, offset) === 0 ? "thorough" : "quick";
 }
 
+/** Returns the payload of a command's log entry: its id, followed by the command. */
 export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8Array {
   assert(id.length === COMMAND_ID_BYTES, () => `a command id has ${id.length} bytes, expected 16`);
   const payload = new Uint8Array(COMMAND_ID_BYTES + command.length);

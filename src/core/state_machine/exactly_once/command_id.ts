@@ -77,7 +77,7 @@ export function makeRequestId(logTimeMs: LogTimeMs, random: Uint8Array, offset =
   return id;
 }
 
-/** Returns 0 for a user-chosen id. */
+/** Reads the log time at which a request id was generated. Returns 0 for a user-chosen id. */
 export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
   const high = bytes[offset]! * 256 + bytes[offset + 1]!;
   const low = ((bytes[offset + 2]! << 24) | (bytes[offset + 3]! << 16) |
@@ -132,6 +132,7 @@ export interface SessionCommandId {
   readonly lowestUnanswered: number;
 }
 
+/** True if the command id at `offset` belongs to a session. */
 export function isSessionCommand(bytes: Uint8Array, offset = 0): boolean {
   return (bytes[offset]! & SESSION_FLAG) !== 0;
 }
@@ -169,7 +170,10 @@ export function makeSessionCommandId(id: SessionCommandId): Uint8Array {
   return bytes;
 }
 
-/** Returns null if the id is invalid. If `session` is 0, the other fields are meaningless. */
+/**
+ * Decodes the id of a session's command. Returns null if the id is invalid. If `session` is 0, the
+ * other fields are meaningless.
+ */
 export function readSessionCommandId(bytes: Uint8Array): SessionCommandId | null {
   const session = (getUint32BigEndian(bytes, 0) & 0x7fffffff) * TWO_POW_32 +
     getUint32BigEndian(bytes, 4);
@@ -205,13 +209,19 @@ export function encodeOpenSession(timeoutMs: number): Uint8Array {
   return bytes;
 }
 
-/** Returns the timeout, or null if this build does not support the command's format. */
+/**
+ * Decodes the command that opens a session. Returns the timeout, or null if this build does not
+ * support the command's format.
+ */
 export function decodeOpenSession(command: Uint8Array): number | null {
   if (command.length !== OPEN_BYTES || command[0] !== OPEN_VERSION) return null;
   return (getUint32BigEndian(command, 0) & 0xffffff) * TWO_POW_32 + getUint32BigEndian(command, 4);
 }
 
-/** Returns null if this build does not support the command. */
+/**
+ * Decodes a command that renews or closes a session. Returns null if this build does not support
+ * the command.
+ */
 export function decodeSessionControl(command: Uint8Array): SessionControl | null {
   if (command.length !== 1) return null;
   const [control] = command;

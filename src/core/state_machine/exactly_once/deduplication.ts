@@ -72,7 +72,10 @@ export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   windowMs: REQUEST_WINDOW_MS,
 };
 
-/** The SQL store rewrites the cache at every save, so it has a smaller one. */
+/**
+ * Returns the limits of the deduplication cache for a cluster that runs the SQL store. The SQL
+ * store rewrites the cache at every save, so it has a smaller one.
+ */
 export function limitsBesideSql(
   limits: DeduplicationLimits = DEDUPLICATION_LIMITS,
 ): DeduplicationLimits {

@@ -114,8 +114,8 @@ function* encodeFrames(
 }
 
 /**
- * Reads `source` up to the end of the cache's frames. `extra` receives the extra data after the
- * results, in chunks that it may keep.
+ * Restores the deduplication cache from a snapshot. Reads `source` up to the end of the cache's
+ * frames. `extra` receives the extra data after the results, in chunks that it may keep.
  *
  * @throws {BadDataError} If the bytes are not a valid cache, or exceed `limits`.
  */

@@ -5,7 +5,7 @@
  */
 import { assert, AssertionError } from "../../../base/assert.ts";
 
-/** Returns a signed 32-bit integer that is never 0. */
+/** Hashes the request id at `offset` to a signed 32-bit integer that is never 0. */
 export function hashRequestId(bytes: Uint8Array, offset: number): number {
   let hash = 0x9e3779b9;
   for (let at = offset; at < offset + 16; at += 4) {

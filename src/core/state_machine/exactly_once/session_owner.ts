@@ -13,6 +13,7 @@ import { isSessionCommand, readSessionCommandId, SESSION_NONCE_BYTES } from "./c
 
 const OWNER_OFFSET = SESSION_NONCE_BYTES / 2;
 
+/** Hashes a client's name to the 32-bit id that marks it as the owner of a session. */
 export function ownerIdFor(name: string): number {
   return digestOfBytes(new TextEncoder().encode(name)) >>> 0;
 }

@@ -75,7 +75,7 @@ function putSession(writer: SnapshotFrameWriter, session: SessionView): void {
 }
 
 /**
- * Reads `source` up to the end of the table's frames.
+ * Restores the session table from a snapshot. Reads `source` up to the end of the table's frames.
  *
  * @throws {BadDataError} If the bytes are not a valid table, or exceed `limits`.
  */

@@ -24,6 +24,7 @@ export const BOOTSTRAP_FILE = "newcomer";
 
 const BOOTSTRAP_BYTES_MAX = 8 * 1024;
 
+/** Durably writes the file in which a node without an id keeps its bootstrap state. */
 export async function writeBootstrap(
   files: FileSystem,
   path: string,
@@ -39,7 +40,10 @@ export async function writeBootstrap(
   await replaceFile(files, path, { name: BOOTSTRAP_FILE, bytes });
 }
 
-/** Returns null if the file does not exist. Throws a BadDataError if it is corrupt or too new. */
+/**
+ * Reads the bootstrap state of a node that has no id yet. Returns null if the file does not exist.
+ * Throws a BadDataError if it is corrupt or too new.
+ */
 export async function readBootstrap(
   runtime: Runtime,
   path: string,

@@ -32,6 +32,7 @@ export const REJOINING_MARK = "rejoining";
 /** The content of the marker of a manual restore. An automatic restore leaves its marker empty. */
 export const MANUAL_RESTORE_TEXT = "manual\n";
 
+/** Locks the data directory at `path`. Throws a BadDataError if it is already locked. */
 export async function takeLock(files: FileSystem, path: string): Promise<FileLock> {
   // Links are checked here because all code that modifies a data directory takes the lock first.
   await checkForeignLinks(files, path);
@@ -49,6 +50,7 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   }
 }
 
+/** Runs `use` while holding the lock of the data directory at `path`. */
 export async function withLock<Result>(
   files: FileSystem,
   path: string,
@@ -65,7 +67,10 @@ export function unexpectedNames(names: readonly string[]): string[] {
   return names.filter((name) => !harmless.test(name) && !isDeletedFileName(name));
 }
 
-/** Like {@linkcode unexpectedNames}, but also checks that the harmless entries are a node's. */
+/**
+ * Returns the entries that prevent a directory from counting as empty. Unlike
+ * {@linkcode unexpectedNames}, it also checks that the harmless entries are a node's.
+ */
 export async function unexpectedEntries(
   files: FileSystem,
   path: string,

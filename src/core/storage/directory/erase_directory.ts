@@ -32,7 +32,8 @@ const ERASED_FILES: readonly string[] = [
 ];
 
 /**
- * The caller must have proved that its own node created the directory.
+ * Deletes a node's data and identity from the directory, so that a new node can use it. The caller
+ * must have proved that its own node created the directory.
  *
  * @throws {BadDataError} If another process uses the directory.
  */

@@ -6,6 +6,7 @@ import type { FileSystem } from "../../../base/runtime/runtime.ts";
 /** The path of etcd's database, relative to its data directory and to its `member` subdirectory. */
 const DATABASES = ["member/snap/db", "snap/db"];
 
+/** Throws a BadDataError if `path` is a data directory of etcd. */
 export async function refuseEtcdDirectory(files: FileSystem, path: string): Promise<void> {
   for (const database of DATABASES) {
     // The caller reports other problems with the path.

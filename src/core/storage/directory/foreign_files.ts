@@ -37,8 +37,8 @@ export async function checkFileAccess(files: FileSystem, path: string): Promise<
 }
 
 /**
- * Like {@linkcode checkFileAccess}, but returns the error. Root gets the error of the directory's
- * owner.
+ * Returns the error that {@linkcode checkFileAccess} would throw, or null. Root gets the error of
+ * the directory's owner.
  */
 export async function findAccessError(files: FileSystem, path: string): Promise<FileError | null> {
   const owners = await readFileOwners(files, path);

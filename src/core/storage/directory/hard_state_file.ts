@@ -173,7 +173,10 @@ export class HardStateFile implements HardStateStore {
   }
 }
 
-/** Does not modify the file. Throws a BadDataError if a copy has a newer format version. */
+/**
+ * Reads every copy in the hard state file, and selects the newest valid one. Does not modify the
+ * file. Throws a BadDataError if a copy has a newer format version.
+ */
 export async function readHardState(file: File): Promise<HardStateReading> {
   const copies: HardStateCopy[] = [];
   for (const { name, position } of COPIES) {

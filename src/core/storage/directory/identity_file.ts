@@ -32,7 +32,8 @@ export function identityPath(path: string): string {
 }
 
 /**
- * Atomic and durable. If the disk is full, throws a NoSpaceError and leaves the old file unchanged.
+ * Replaces the identity file of the data directory, atomically and durably. If the disk is full,
+ * throws a NoSpaceError and leaves the old file unchanged.
  */
 export async function writeIdentity(
   runtime: Runtime,
@@ -88,7 +89,10 @@ export interface OwnMembership {
   readonly isWitness?: true;
 }
 
-/** Returns null if the directory does not exist or belongs to no cluster yet. Takes no lock. */
+/**
+ * Reads the cluster and the node's own address from the identity file. Returns null if the
+ * directory does not exist or belongs to no cluster yet. Takes no lock.
+ */
 export async function readMembership(
   runtime: Runtime,
   path: string,

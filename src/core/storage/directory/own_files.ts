@@ -35,7 +35,10 @@ export async function listDataFiles(files: FileSystem, folder: string): Promise<
   return (await listIfFolder(files, folder) ?? []).filter(isDataFileName);
 }
 
-/** Only an empty file counts, because a user's folder or script may have the marker's name. */
+/**
+ * True if the directory belongs to a development server (`raft dev`). Only an empty file counts,
+ * because a user's folder or script may have the marker's name.
+ */
 export async function hasDevelopmentMark(files: FileSystem, path: string): Promise<boolean> {
   const mark = `${path}/${DEVELOPMENT_MARK}`;
   // Some file systems also report the size 0 for a folder.

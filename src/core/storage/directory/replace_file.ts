@@ -3,7 +3,10 @@ import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/** If the disk is full, throws a NoSpaceError and leaves the old file unchanged. */
+/**
+ * Replaces the file `name` in the directory `path`, atomically and durably. If the disk is full,
+ * throws a NoSpaceError and leaves the old file unchanged.
+ */
 export async function replaceFile(
   files: FileSystem,
   path: string,

@@ -6,6 +6,7 @@ import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 /** A base snapshot is the snapshot of a witness. */
 export const BASE_TEXT = "a witness snapshot, which contains no application data";
 
+/** Throws a RefusedError if the snapshot is a witness's, which has no application data. */
 export function refuseWitnessSnapshot(path: string, { isBase }: SnapshotMeta): void {
   if (isBase !== true) return;
   throw new RefusedError(`Cannot use "${path}": it is ${BASE_TEXT}`, [], {
@@ -13,6 +14,7 @@ export function refuseWitnessSnapshot(path: string, { isBase }: SnapshotMeta): v
   });
 }
 
+/** Throws a RefusedError if the data directory belongs to a witness. */
 export function refuseWitness(path: string, { isWitness, nodeId }: Identity): void {
   if (isWitness !== true) return;
   throw new RefusedError(

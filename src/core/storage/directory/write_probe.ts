@@ -21,7 +21,8 @@ const PROBE_BYTES = 4096;
 export type ProbeDepth = "open" | "write";
 
 /**
- * Throws a FileError if the directory does not accept writes. Stays pending while the disk hangs.
+ * Tests the disk by syncing a probe file, after a write if `depth` requests one. Throws a FileError
+ * if the directory does not accept writes. Stays pending while the disk hangs.
  */
 export async function probeWrites(
   files: FileSystem,

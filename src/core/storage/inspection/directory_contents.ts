@@ -42,7 +42,10 @@ export function directoryLockHolder(runtime: Runtime, path: string): Promise<Loc
   return runtime.files.lockHolder(`${path}/lock`);
 }
 
-/** Like `readIdentity`, but throws a helpful BadDataError if `path` is not a data directory. */
+/**
+ * Reads the identity file like `readIdentity`, but throws a helpful BadDataError if `path` is not a
+ * data directory.
+ */
 export async function readDirectoryIdentity(runtime: Runtime, path: string): Promise<Identity> {
   try {
     return await readIdentity(runtime, path);
@@ -65,7 +68,10 @@ export async function readDirectoryIdentity(runtime: Runtime, path: string): Pro
   }
 }
 
-/** Retries briefly if a copy is invalid, because a running node may be writing it. */
+/**
+ * Reads the copies of the hard state from a data directory, without taking its lock. Retries
+ * briefly if a copy is invalid, because a running node may be writing it.
+ */
 export async function readHardStateCopies(
   runtime: Runtime,
   path: string,

@@ -75,6 +75,7 @@ export interface SummarizeOptions {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
+/** Reads the whole log, and returns a summary of its segments, entries and problems. */
 export async function summarizeLog(
   view: LogView,
   { checksRecords = false, isOffline = false, onProgress = () => {} }: SummarizeOptions = {},

@@ -84,6 +84,8 @@ export type LogEvent =
   | { readonly type: "end"; readonly tail: LogTail };
 
 /**
+ * Scans the log's files in order, and yields an event for each segment, write unit and problem.
+ *
  * @param from Start at the segment that contains this index.
  * @param isOffline True if no node is writing to the log, so an invalid tail is read only once.
  * @throws {StorageError} If the node rewrote a segment before it was read.

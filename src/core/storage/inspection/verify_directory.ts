@@ -75,7 +75,10 @@ export interface VerifyOptions {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Throws a FileError if the directory itself cannot be read. */
+/**
+ * Checks the files of a data directory, and returns a report with the problems that it finds.
+ * Throws a FileError if the directory itself cannot be read.
+ */
 export async function verifyDirectory(
   runtime: Runtime,
   path: string,

@@ -39,7 +39,10 @@ import type { EntryHeader, RecordBatch } from "./log.ts";
 
 export const RECORD_HEADER_BYTES = 40;
 
-/** Includes the header and the padding. */
+/**
+ * Returns the size of a log record with a payload of `payloadBytes`, including the header and the
+ * padding.
+ */
 export function recordBytes(payloadBytes: number): number {
   return (RECORD_HEADER_BYTES + payloadBytes + 7) & ~7;
 }
@@ -92,7 +95,10 @@ export function recordKind(bytes: Uint8Array, offset: number): EntryKind {
   return bytes[offset + 32] as EntryKind;
 }
 
-/** Returns 0 if the record has no date, as below format 12. */
+/**
+ * Reads the wall-clock time of the record at `offset`. Returns 0 if the record has no date, as
+ * below format 12.
+ */
 export function recordDateMs(bytes: Uint8Array, offset: number): number {
   return getUint32(bytes, offset + 36) * 0x10000 + (getUint32(bytes, offset + 32) >>> 16);
 }
@@ -191,6 +197,7 @@ export interface BatchHeader {
   readonly dateMs?: number;
 }
 
+/** Encodes one log entry as a batch with a single record. */
 export function encodeEntry(
   kind: EntryKind,
   payload: Uint8Array,

@@ -75,7 +75,10 @@ export function segmentName(firstIndex: Index): string {
   return `${String(firstIndex).padStart(20, "0")}.segment`;
 }
 
-/** Returns null if `name` is not the name of a segment. */
+/**
+ * Parses the first log index from the file name of a segment. Returns null if `name` is not the
+ * name of a segment.
+ */
 export function segmentFirstIndex(name: string): Index | null {
   const digits = NAME_PATTERN.exec(name)?.[1];
   if (digits === undefined) return null;

@@ -50,6 +50,10 @@ export type SegmentEndVerdict =
   /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
+/**
+ * Decides from a scan of the last segment whether the log ends cleanly, is torn or corrupt, or
+ * lacks a segment.
+ */
 export async function classifySegmentEnd(
   segment: Segment,
   scan: SegmentScanEnd,
@@ -202,7 +206,9 @@ interface SuccessorFault {
   readonly isMissing: boolean;
 }
 
-/** Returns null if `next` continues the valid units of `segment`. */
+/**
+ * Returns the reason why `next` does not continue the valid units of `segment`, or null if it does.
+ */
 export function successorFault(
   segment: Segment,
   next: Pick<Segment, "header" | "name" | "firstIndex">,

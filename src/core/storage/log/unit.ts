@@ -118,7 +118,7 @@ function alignUnit(bytes: number): number {
   return Math.ceil(bytes / UNIT_HEADER_BYTES) * UNIT_HEADER_BYTES;
 }
 
-/** The seed for the header checksums of all units in one segment. */
+/** Returns the seed for the header checksums of all units in one segment. */
 export function segmentSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   assert(logId.length === 16, () => `the log id has ${logId.length} bytes, expected 16`);
   assert(segmentFirstIndex >= 1, () => `first index ${segmentFirstIndex} is below 1`);
@@ -128,6 +128,7 @@ export function segmentSeed(logId: Uint8Array, segmentFirstIndex: Index): number
   return crc32(location);
 }
 
+/** Returns the size of a write unit on disk, including its header, trailer and padding. */
 export function unitBytes(header: Pick<WriteUnitHeader, "recordBytes" | "mapBytes">): number {
   const mapEnd = UNIT_HEADER_BYTES + header.recordBytes + align8(header.mapBytes);
   return alignUnit(mapEnd + UNIT_TRAILER_BYTES);
@@ -139,18 +140,24 @@ export function unitBytes(header: Pick<WriteUnitHeader, "recordBytes" | "mapByte
  */
 const UNIT_OVERHEAD_BYTES = UNIT_HEADER_BYTES + 16 + UNIT_TRAILER_BYTES + UNIT_HEADER_BYTES;
 
-/** An upper bound on the size of a unit with `recordBytes` of records. */
+/** Returns an upper bound on the size of a unit with `recordBytes` of records. */
 export function unitBytesFor(recordBytes: number): number {
   return recordBytes + Math.ceil(recordBytes / SECTOR_BYTES) + 8 + UNIT_OVERHEAD_BYTES;
 }
 
-/** How many bytes of records always fit into a unit of `unitBytes`. May be negative. */
+/**
+ * Returns how many bytes of records always fit into a unit of `unitBytes`. The result may be
+ * negative.
+ */
 export function recordBytesFor(unitBytes: number): number {
   const bytes = (unitBytes - UNIT_OVERHEAD_BYTES) * (SECTOR_BYTES / (SECTOR_BYTES + 1));
   return Math.floor(bytes / 8) * 8;
 }
 
-/** Without records, the result is a seal. */
+/**
+ * Encodes a write unit, which frames the records of one write to a segment. Without records, the
+ * result is a seal.
+ */
 export function encodeUnit(options: WriteUnitOptions): EncodedWriteUnit {
   const { seed, sequence, position, parts } = options;
   assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
@@ -264,7 +271,7 @@ export function unitBodyFault(unit: Uint8Array, header: WriteUnitHeader): string
   return null;
 }
 
-/** Returns null if the checksum of the weak sector map is wrong. */
+/** Returns the bytes of a unit's weak sector map, or null if their checksum is wrong. */
 export function weakSectorMap(unit: Uint8Array, header: WriteUnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
   assert(

@@ -41,8 +41,8 @@ interface CutTailOptions extends Pick<SummarizeOptions, "onProgress"> {
 }
 
 /**
- * Takes the directory lock. Returns the relative path of the saved copy, or null if nothing was
- * cut.
+ * Cuts a bad tail off the log if `shouldCut` agrees, and saves a copy of it. Takes the directory
+ * lock. Returns the relative path of the saved copy, or null if nothing was cut.
  */
 export async function cutTail(
   runtime: Runtime,

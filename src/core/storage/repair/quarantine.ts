@@ -72,7 +72,7 @@ interface AutomaticQuarantine {
   readonly hasIdentity: boolean;
 }
 
-/** Returns the newest first. */
+/** Lists the quarantine folders that a node has created automatically, newest first. */
 export async function findQuarantines(
   files: FileSystem,
   path: string,
@@ -138,7 +138,10 @@ async function snapshotClusterId(runtime: Runtime, path: string): Promise<Cluste
   return newestSnapshot(await findSnapshots(runtime, path))?.meta.clusterId ?? null;
 }
 
-/** The identity file and the note stay, because they limit self-repair to once a day. */
+/**
+ * Deletes the log and the snapshots in a quarantine folder. The identity file and the note stay,
+ * because they limit self-repair to once a day.
+ */
 export async function deleteQuarantinedData(files: FileSystem, path: string): Promise<void> {
   for (const name of await files.readDirectory(path)) {
     if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
@@ -296,7 +299,8 @@ export async function resetForRejoin(
 }
 
 /**
- * A crash in `resetForRejoin` can lose the damaged identity. An empty identity file then marks the
+ * Finishes the quarantine folders that an interrupted reset has left without an identity file. A
+ * crash in `resetForRejoin` can lose the damaged identity. An empty identity file then marks the
  * quarantine folder as complete.
  */
 export async function completeQuarantines(files: FileSystem, path: string): Promise<void> {

@@ -218,7 +218,10 @@ async function replaceInstance(
   return identity;
 }
 
-/** Syncs the destination before the source, so that a crash loses no file. */
+/**
+ * Moves all files of the subdirectory `name` into a subdirectory of that name in `aside`. Syncs the
+ * destination before the source, so that a crash loses no file.
+ */
 export async function moveFiles(
   files: FileSystem,
   path: string,

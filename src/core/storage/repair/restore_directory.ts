@@ -262,7 +262,10 @@ async function markAsManual(files: FileSystem, path: string): Promise<void> {
   }
 }
 
-/** A node may repeat an automatic restore, but not a manual one. */
+/**
+ * True if the directory has the marker of an unfinished automatic restore. A node may repeat an
+ * automatic restore, but not a manual one.
+ */
 export async function hasAutomaticRestoreMark(files: FileSystem, path: string): Promise<boolean> {
   return await files.size(`${path}/${RESTORING_MARK}`) === 0;
 }

@@ -47,7 +47,10 @@ function createSyncOrReject(log: SegmentedLog): () => Promise<void> {
   };
 }
 
-/** Returns the term and the format of the last configuration. */
+/**
+ * Appends the entries that follow a restored snapshot to the new log. Returns the term and the
+ * format of the last configuration.
+ */
 export async function appendLaterEntries(
   log: SegmentedLog,
   entries: LaterEntries,

@@ -64,6 +64,7 @@ export interface RecoveryPlan {
   readonly missing: readonly NodeId[];
 }
 
+/** Verifies a surviving data directory, and returns the facts that a recovery plan needs. */
 export async function readSurvivor(
   runtime: Runtime,
   path: string,
@@ -92,7 +93,10 @@ export async function readSurvivor(
   };
 }
 
-/** All survivors must belong to the same cluster, and no member may appear twice. */
+/**
+ * Chooses the surviving directory to recover from, and reports whether writes may be lost. All
+ * survivors must belong to the same cluster, and no member may appear twice.
+ */
 export function planRecovery(survivors: readonly SurvivingDirectory[]): RecoveryPlan {
   const usable = survivors.filter(({ problems, excluded, configuration }) =>
     problems.length === 0 && excluded === null && configuration !== null
@@ -132,6 +136,7 @@ export function planRecovery(survivors: readonly SurvivingDirectory[]): Recovery
   };
 }
 
+/** Returns the sorted ids of all voters, including the old voters of a joint configuration. */
 export function votersOf({ voters, votersOld }: Configuration): NodeId[] {
   const ids = new Set([...voters, ...votersOld].map(({ id }) => id));
   return [...ids].toSorted((a, b) => a - b);
@@ -166,6 +171,7 @@ export interface RepairPeers {
 }
 
 /**
+ * Determines whether the other voters form a quorum from which this directory can be repaired.
  * Returns null if the identity is unreadable, or if the directory is already prepared to rejoin and
  * so has nothing to lose.
  */

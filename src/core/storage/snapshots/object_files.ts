@@ -49,7 +49,10 @@ interface FileEntry {
   bytes: number;
 }
 
-/** The store is closed with the returned directory, or immediately if opening fails. */
+/**
+ * Opens a snapshot directory that keeps its files in an object store. The store is closed with the
+ * returned directory, or immediately if opening fails.
+ */
 export async function openSnapshotObjects(
   clock: Clock,
   store: ObjectStore,

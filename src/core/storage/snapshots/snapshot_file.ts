@@ -289,7 +289,8 @@ export type BackupListener = (progress: BackupProgress) => void;
 const BACKUP_FIX = ["use another copy of this file, or one that was saved at another time"];
 
 /**
- * Like {@linkcode readSnapshotState}, for the file at `path`.
+ * Yields the verified state machine data of the snapshot file at `path`, like
+ * {@linkcode readSnapshotState}.
  *
  * @throws {FileError} If the file cannot be opened.
  */
@@ -333,6 +334,7 @@ export async function readBackupInfo(runtime: Runtime, path: string): Promise<St
   }
 }
 
+/** True if `head` is the start of a file that is encrypted in the age format. */
 export function isAgeFile(head: Uint8Array): boolean {
   return new TextDecoder().decode(head.subarray(0, AGE_MAGIC.length)) === AGE_MAGIC;
 }

@@ -231,7 +231,10 @@ export function encodeWitnessBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Arra
   ]);
 }
 
-/** Returns null if the kind or the length in the header is invalid. */
+/**
+ * Decodes the header of a snapshot's chunk or trailer. Returns null if the kind or the length in
+ * the header is invalid.
+ */
 export function decodePartHeader(bytes: Uint8Array): PartHeader | null {
   assert(
     bytes.length >= PART_HEADER_BYTES,

@@ -22,7 +22,10 @@ interface StreamedSnapshotOptions {
   readonly isStopped: () => boolean;
 }
 
-/** The snapshot can be read only once. Reads may be concurrent, but must be issued in order. */
+/**
+ * Opens a snapshot that is serialized while it is read, and never written to disk. The snapshot can
+ * be read only once. Reads may be concurrent, but must be issued in order.
+ */
 export async function openStreamedSnapshot(
   options: StreamedSnapshotOptions,
 ): Promise<SnapshotReader> {

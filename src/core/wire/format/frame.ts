@@ -256,12 +256,15 @@ export function sealFrame(frame: Uint8Array): void {
   putUint32(frame, CHECKSUM_OFFSET, crc32(frame));
 }
 
-/** Like {@linkcode sealFrame}, for a frame at `offset` in a larger buffer. */
+/** Writes the checksum of a frame at `offset` in a larger buffer, like {@linkcode sealFrame}. */
 export function sealFrameAt(bytes: Uint8Array, offset: number, frameBytes: number): void {
   putUint32(bytes, offset + CHECKSUM_OFFSET, crc32OfWords(bytes, offset, offset + frameBytes));
 }
 
-/** Like {@linkcode sealFrame}, for a frame split into parts. The first part holds the checksum. */
+/**
+ * Writes the checksum of a frame that is split into parts, like {@linkcode sealFrame}. The first
+ * part holds the checksum.
+ */
 export function sealParts(parts: readonly Uint8Array[]): void {
   let checksum = 0;
   for (const part of parts) checksum = crc32(part, checksum);

@@ -47,6 +47,7 @@ export function byteListSize(count: number): number {
   return (count << 3) | 2;
 }
 
+/** Rounds `count` up to a multiple of 8. */
 export function paddedBytes(count: number): number {
   return (count + 7) & ~7;
 }

@@ -19,7 +19,7 @@ const DIGITS: readonly string[] = Array.from(
   (_, byte) => byte.toString(16).padStart(2, "0"),
 );
 
-/** An empty string gives an empty array. */
+/** Converts an id of 32 hexadecimal digits to 16 bytes. An empty string gives an empty array. */
 export function idToBytes(id: string): Uint8Array {
   if (id === "") return EMPTY;
   assert(HEX_ID.test(id), () => `id "${id}" is not 32 lower-case hexadecimal digits`);
@@ -30,7 +30,11 @@ export function idToBytes(id: string): Uint8Array {
   return bytes;
 }
 
-/** @throws {ProtocolError} If the length is neither 16 nor 0. */
+/**
+ * Converts 16 bytes to an id of 32 hexadecimal digits, and no bytes to an empty string.
+ *
+ * @throws {ProtocolError} If the length is neither 16 nor 0.
+ */
 export function bytesToId(bytes: Uint8Array): string {
   if (bytes.length === 0) return "";
   if (bytes.length !== ID_BYTES) {
@@ -52,7 +56,11 @@ export function idsToBytes(ids: readonly string[]): Uint8Array {
   return bytes;
 }
 
-/** @throws {ProtocolError} If the length is not a multiple of 16. */
+/**
+ * Splits concatenated 16-byte ids, and returns each in hexadecimal.
+ *
+ * @throws {ProtocolError} If the length is not a multiple of 16.
+ */
 export function bytesToIds(bytes: Uint8Array): string[] {
   if (bytes.length % ID_BYTES !== 0) {
     throw new ProtocolError(

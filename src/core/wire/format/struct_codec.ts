@@ -55,6 +55,7 @@ function findSchemaField<Kind extends SchemaField["kind"]>(
   return field as SchemaField & { readonly kind: Kind };
 }
 
+/** Binds an encoding to one field of a struct, and returns the field's reader and writer. */
 export function structField<Value>(
   layout: StructLayout,
   name: string,
@@ -63,6 +64,7 @@ export function structField<Value>(
   return encoding(allLayoutFields(layout.body), name);
 }
 
+/** Builds the codec of a struct from a table with the encoding of each property. */
 export function structCodec<Value>(layout: StructLayout, table: FieldTable<Value>): Codec<Value> {
   let field: Field<Value> | undefined;
   return {
@@ -78,8 +80,9 @@ function bindTable<Value>(layout: StructLayout, table: FieldTable<Value>): Field
 }
 
 /**
- * An object whose properties are stored directly in the enclosing struct. Reading omits properties
- * that are undefined. Writing ignores properties that are not in the table.
+ * Returns the encoding of an object whose properties are stored directly in the enclosing struct.
+ * Reading omits properties that are undefined. Writing ignores properties that are not in the
+ * table.
  */
 export function group<Value>(table: FieldTable<Value>): FieldEncoding<Value> {
   return (scope) => {
@@ -134,7 +137,9 @@ export const checked = <Value>(
     return value;
   }, (value) => value);
 
-/** The value `missing` is read as undefined, and written for undefined. */
+/**
+ * Makes an encoding optional. The value `missing` is read as undefined, and written for undefined.
+ */
 export const optional = <Value>(
   encoding: FieldEncoding<Value>,
   missing: Value,
@@ -142,7 +147,10 @@ export const optional = <Value>(
 ): FieldEncoding<Value | undefined> =>
   converted(encoding, (value) => isMissing(value) ? undefined : value, (value) => value ?? missing);
 
-/** An empty value is read as undefined. Unlike {@linkcode optional}, undefined is not written. */
+/**
+ * Makes the encoding of a text, list or byte string optional. An empty value is read as undefined.
+ * Unlike {@linkcode optional}, undefined is not written.
+ */
 export function omittable<Value extends { readonly length: number }>(
   encoding: FieldEncoding<Value>,
 ): FieldEncoding<Value | undefined> {
@@ -158,7 +166,7 @@ export function omittable<Value extends { readonly length: number }>(
   };
 }
 
-/** A UInt64 field. */
+/** Returns the reader and writer of a UInt64 field. */
 export function integer(scope: FieldScope, name: string): Field<number> {
   const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(!signed, 'the schema field "{}" is signed', name);
@@ -168,6 +176,7 @@ export function integer(scope: FieldScope, name: string): Field<number> {
   };
 }
 
+/** Returns the reader and writer of an Int64 field. */
 export function signedInteger(scope: FieldScope, name: string): Field<number> {
   const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(signed, 'the schema field "{}" is unsigned', name);
@@ -180,6 +189,7 @@ export function signedInteger(scope: FieldScope, name: string): Field<number> {
 /** A UInt64 field for milliseconds, which are rounded up. */
 export const duration: FieldEncoding<number> = converted(integer, (ms) => ms, roundUpMs);
 
+/** Returns the reader and writer of a UInt32 field. */
 export function uint32(scope: FieldScope, name: string): Field<number> {
   const byte = findSchemaField(scope, name, "uint32").offset;
   return {
@@ -193,6 +203,7 @@ const uint16At = (byte: number): Field<number> => ({
   write: (struct, value) => struct.uint16(byte, value),
 });
 
+/** Returns the reader and writer of a UInt16 field. */
 export function uint16(scope: FieldScope, name: string): Field<number> {
   return uint16At(findSchemaField(scope, name, "uint16").offset);
 }
@@ -200,7 +211,10 @@ export function uint16(scope: FieldScope, name: string): Field<number> {
 /** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
 export const formatMax: FieldEncoding<number> = converted(uint16, (n) => n || FORMAT_MIN, (n) => n);
 
-/** An enum field. `names` must list the values of the schema's enum in order. */
+/**
+ * Returns the encoding of an enum field. `names` must list the values of the schema's enum in
+ * order.
+ */
 export const choice =
   <Name extends string>(names: readonly Name[]): FieldEncoding<Name> => (scope, name) => {
     const { byte, values } = findSchemaField(scope, name, "enum");
@@ -217,11 +231,13 @@ export const choice =
     };
   };
 
+/** Returns the reader and writer of a Bool field. */
 export function bool(scope: FieldScope, name: string): Field<boolean> {
   const bit = findSchemaField(scope, name, "bool").offset;
   return { read: (struct) => struct.bool(bit), write: (struct, value) => struct.bool(bit, value) };
 }
 
+/** Returns the reader and writer of a Text field. */
 export function text(scope: FieldScope, name: string): Field<string> {
   const { slot } = findSchemaField(scope, name, "text");
   return {
@@ -230,6 +246,7 @@ export function text(scope: FieldScope, name: string): Field<string> {
   };
 }
 
+/** Returns the reader and writer of a field that is a list of texts. */
 export function texts(scope: FieldScope, name: string): Field<readonly string[]> {
   const { slot } = findSchemaField(scope, name, "textList");
   return {
@@ -238,7 +255,9 @@ export function texts(scope: FieldScope, name: string): Field<readonly string[]>
   };
 }
 
-/** Reading returns a view of the message, not a copy. */
+/**
+ * Returns the reader and writer of a Data field. Reading returns a view of the message, not a copy.
+ */
 export function data(scope: FieldScope, name: string): Field<Uint8Array> {
   const { slot } = findSchemaField(scope, name, "data");
   return {
@@ -270,7 +289,7 @@ function bindNested<Value>(layout: StructLayout, nested: NestedStruct<Value>): F
 }
 
 /**
- * A nested struct. A null pointer is read as a struct with default values.
+ * Returns the encoding of a nested struct. A null pointer is read as a struct with default values.
  *
  * @param sizeOf Returns the size to write, if it can be smaller than in the schema.
  */
@@ -287,7 +306,7 @@ export const struct = <Value>(
   };
 };
 
-/** A nested struct. A null pointer is read as null. */
+/** Returns the encoding of a nested struct whose null pointer is read as null. */
 export function nullable<Value>(nested: NestedStruct<Value>): FieldEncoding<Value | null> {
   return (scope, name) => {
     const { slot } = findSchemaField(scope, name, "struct");
@@ -299,13 +318,14 @@ export function nullable<Value>(nested: NestedStruct<Value>): FieldEncoding<Valu
   };
 }
 
-/** A nested struct. A null pointer is read as undefined. */
+/** Returns the encoding of a nested struct whose null pointer is read as undefined. */
 export function optionalStruct<Value>(
   nested: NestedStruct<Value>,
 ): FieldEncoding<Value | undefined> {
   return optional(nullable(nested), null) as FieldEncoding<Value | undefined>;
 }
 
+/** Returns the encoding of a list of structs. */
 export function list<Value>(nested: NestedStruct<Value>): FieldEncoding<readonly Value[]> {
   return (scope, name) => {
     const { slot, layout } = findSchemaField(scope, name, "structList");
@@ -324,7 +344,7 @@ export const memberIds: FieldEncoding<readonly number[]> = converted(
   (numbers) => numbers.map((id) => ({ id })),
 );
 
-/** The tag of the union in a struct. */
+/** Returns the reader and writer of the tag of the union in a struct. */
 export function unionTagField(layout: StructLayout): Field<number> {
   return uint16At(layout.body.tagByte);
 }
@@ -334,8 +354,8 @@ export interface UnionMember<Value> extends Field<Value> {
 }
 
 /**
- * One member of the union in a struct. `encoding` may also use the fields outside the union. The
- * caller writes the tag.
+ * Returns the tag, reader and writer of one member of the union in a struct. `encoding` may also
+ * use the fields outside the union. The caller writes the tag.
  */
 export function unionMember<Value>(
   layout: StructLayout,
@@ -355,7 +375,10 @@ export type UnionEncodings<Value extends { readonly type: string }, Common = unk
   >;
 };
 
-/** The object's `type` property selects the union member. */
+/**
+ * Builds the codec of a struct that has a union. The object's `type` property selects the union
+ * member.
+ */
 export function unionCodec<Value extends { readonly type: string }, Common = unknown>(
   layout: StructLayout,
   encodings: UnionEncodings<Value, Common>,

@@ -32,7 +32,10 @@ export function viewFramed(frame: Uint8Array, layout: StructLayout): StructView 
   return StructView.at(frame, FRAME_HEADER_BYTES);
 }
 
-/** Like {@linkcode viewFramed}, for a single segment without a frame header. */
+/**
+ * Validates a single segment without a frame header and returns a view of its root struct, like
+ * {@linkcode viewFramed}.
+ */
 export function viewFlat(bytes: Uint8Array, layout: StructLayout): StructView {
   checkMessage(bytes, { segmentStart: 0, layout });
   return StructView.at(bytes, 0);

@@ -209,7 +209,10 @@ export class StructWriter {
   }
 }
 
-/** Rounds up, so that an age is never under-reported. */
+/**
+ * Rounds a duration up to an integer from 0 to `INTEGER_MAX`, so that an age is never
+ * under-reported.
+ */
 export function roundUpMs(durationMs: number): number {
   return Math.min(Math.ceil(Math.max(durationMs, 0)), INTEGER_MAX);
 }

@@ -221,6 +221,7 @@ export function encodeHandshake(message: Handshake): Uint8Array {
   return frame;
 }
 
+/** Writes a handshake request or response into the root struct of a message. */
 export function fillHandshake(root: StructWriter, message: Handshake): void {
   TAG.write(root, message.type === "hello" ? HELLO.tag : HELLO_REPLY.tag);
   if (message.type === "hello") HELLO.write(root, message.hello);

@@ -117,7 +117,7 @@ const changes = structField(
   }),
 );
 
-/** Reads from the root of a validated result, in any valid layout. */
+/** Reads the changes of a watch from the root of a validated result, in any valid layout. */
 export function readKvChanges(root: StructView): KvChanges {
   return { type: "changes", revision: revision.read(root), changes: changes.read(root) };
 }

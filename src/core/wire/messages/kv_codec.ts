@@ -239,7 +239,10 @@ export function encodeGet(key: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Like {@linkcode readPlainPut}, for the output of {@linkcode encodeGet}. */
+/**
+ * Locates the key in the output of {@linkcode encodeGet}, and stores its offsets in `target`.
+ * Returns false for any other query or layout.
+ */
 export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   if (query.length < GET_KEY_OFFSET || getUint32(query, 4) !== GET_SIZE) return false;
   if (getUint32(query, 0) !== 0) return false;
@@ -328,7 +331,7 @@ function readMissingKeyResult(bytes: Uint8Array): KvGetResult | null {
   return { type: "get", found: false, revision: 0, createRevision: 0, version: 0, value };
 }
 
-/** Returns null if `decode` throws a ProtocolError. */
+/** Returns the result of `decode`, or null if it throws a ProtocolError. */
 export function tryDecode<Value>(decode: () => Value): Value | null {
   try {
     return decode();

@@ -188,6 +188,7 @@ export const LATER_COMMANDS = unionCodec<LaterReleaseCommand>(
   LATER_COMMAND_MEMBERS,
 );
 
+/** True if the command's type was added after release 0.1.0. */
 export function isLaterCommand(command: KvCommand): command is LaterReleaseCommand {
   return command.type in LATER_COMMAND_MEMBERS;
 }
@@ -219,6 +220,7 @@ const LATER_QUERY_MEMBERS: UnionEncodings<LaterReleaseQuery> = {
 
 export const LATER_QUERIES = unionCodec<LaterReleaseQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);
 
+/** True if the query's type was added after release 0.1.0. */
 export function isLaterQuery(query: KvQuery): query is LaterReleaseQuery {
   return query.type in LATER_QUERY_MEMBERS;
 }

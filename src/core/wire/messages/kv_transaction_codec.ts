@@ -59,6 +59,7 @@ import type {
 /** The cast is safe because results are never in a SharedArrayBuffer. */
 export const bytes = data as FieldEncoding<Bytes>;
 
+/** Returns the reader and writer of a key range, which is stored in the fields `key` and `end`. */
 export function keys(scope: FieldScope): Field<KvKeys> {
   const key = data(scope, "key");
   const end = data(scope, "end");
@@ -134,7 +135,10 @@ const COMPARE: Codec<KvCompare> = {
   },
 };
 
-/** The TTL or the lease of a put. Undefined if both are 0. */
+/**
+ * Returns the reader and writer of the TTL or the lease of a put. The value is undefined if both
+ * are 0.
+ */
 export function lifetime(scope: FieldScope): Field<KvLifetime | undefined> {
   const ttl = integer(scope, "ttlMs");
   const lease = integer(scope, "leaseId");

@@ -25,7 +25,10 @@ export function encodeLiveMessage({ index, body }: LiveMessage): Uint8Array {
   return bytes;
 }
 
-/** Returns null for any other bytes. The body shares the memory of `bytes`. */
+/**
+ * Splits a message of a live query into its log index and its body. Returns null for any other
+ * bytes. The body shares the memory of `bytes`.
+ */
 export function decodeLiveMessage(bytes: Uint8Array): LiveMessage | null {
   const start = bytes.subarray(0, HEAD_BYTES_MAX);
   const head = HEAD.exec(Reflect.apply(String.fromCharCode, null, start));

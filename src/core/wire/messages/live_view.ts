@@ -33,6 +33,7 @@ export interface LiveStatus extends CopiedFields {
   readonly runsSql?: true;
 }
 
+/** Reduces a node's status to the fields of the `/live` response. */
 export function liveStatusOf(status: NodeStatus): LiveStatus {
   const { leader, nodeId, members } = status;
   return {

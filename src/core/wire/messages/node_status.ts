@@ -411,7 +411,10 @@ export function hasOneCopy(
   return promotions.length + drained.length + witness.oneCopySinceMs > 0;
 }
 
-/** A new leader reports 0 until the member first responds. Returns null in that case. */
+/**
+ * Returns a member's match index, or null if it is unknown. A new leader reports 0 until the member
+ * first responds.
+ */
 export function knownMatchIndex(
   { matchIndex, reachable }: Pick<StatusMember, "matchIndex" | "reachable">,
 ): Index | null {
@@ -477,6 +480,7 @@ export function nodeStatusFromWire(
   };
 }
 
+/** Converts a leader to its public form, in which an unknown address is null. */
 export function knownLeader(
   leader: { readonly id: NodeId; readonly address: Address | "" } | null,
 ): KnownLeader | null {

@@ -44,6 +44,10 @@ export function decodeOperatorCall(request: Uint8Array): OperatorCall | null {
  */
 export type OperatorActions = Readonly<Record<string, (call: OperatorCall) => unknown>>;
 
+/**
+ * Runs the action that an operator's call names, and returns its result as JSON. Throws if the
+ * caller is not an operator, or if the action is unknown.
+ */
 export async function serveOperator(
   actions: OperatorActions,
   request: Uint8Array,

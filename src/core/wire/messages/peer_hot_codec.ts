@@ -216,8 +216,8 @@ function copyRecords(bytes: Uint8Array, offset: number, records: readonly Uint8A
 }
 
 /**
- * Returns null unless the frame is a fixed-layout AppendEntries request. The caller must already
- * have verified the checksum.
+ * Decodes an AppendEntries request on the fast path. Returns null unless the frame is a
+ * fixed-layout AppendEntries request. The caller must already have verified the checksum.
  */
 export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null {
   if (frame.length < RECORDS_OFFSET || !hasUnionMember(frame, REQUEST)) return null;
@@ -252,7 +252,11 @@ export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null 
   });
 }
 
-/** @throws {ProtocolError} If the records do not match `entryCount` or `prevLogIndex`. */
+/**
+ * Returns `request` after checking the size and first index of its records.
+ *
+ * @throws {ProtocolError} If the records do not match `entryCount` or `prevLogIndex`.
+ */
 export function checkAppendEntries(request: AppendEntriesFrame): AppendEntriesFrame {
   const { entryCount, records, prevLogIndex } = request;
   if (entryCount === 0 && records.length === 0) return request;
@@ -272,7 +276,10 @@ export function checkAppendEntries(request: AppendEntriesFrame): AppendEntriesFr
   return request;
 }
 
-/** `message.storageFull` must be false. */
+/**
+ * Appends the frame of a successful AppendEntries response to `target`. `message.storageFull` must
+ * be false.
+ */
 export function writeAppendAccepted(target: ByteBuilder, message: AppendEntriesAccepted): void {
   const offset = startFrame(target, ACCEPTED_BYTES, ACCEPTED, message.term);
   const bytes = target.bytes;
@@ -288,6 +295,10 @@ export function writeAppendAccepted(target: ByteBuilder, message: AppendEntriesA
   sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
+/**
+ * Decodes a successful AppendEntries response in the fixed layout. Returns null for any other
+ * frame.
+ */
 export function readAppendAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   if (frame.length !== ACCEPTED_BYTES || !hasUnionMember(frame, ACCEPTED)) return null;
   const term = envelopeId(frame);

@@ -15,6 +15,7 @@ import type { ClientMessage, QueryResponse } from "./client_messages.ts";
 
 const NO_RESULT = new Uint8Array(0);
 
+/** Builds the message that notifies a client that this node is about to run its queries. */
 export function queryNotice(servedBy: NodeId): QueryResponse {
   return { type: "queryAnswer", correlationId: 0, servedBy, index: 0, ageMs: 0, result: NO_RESULT };
 }

@@ -37,7 +37,8 @@ function knownCode(text: string | undefined): RefusalCode | undefined {
 }
 
 /**
- * An unknown code from a newer version is read as undefined.
+ * Returns the encoding of a reason code field. An unknown code from a newer version is read as
+ * undefined.
  *
  * @param legacy Derives the code from the text in the field `textName` if the sender does not
  * support reason codes.

@@ -13,14 +13,17 @@ const MARKER = 2;
 const AGE_AT = 1;
 const HEADER_BYTES = 5;
 
-/** A `maxAgeMs` of 0 allows any age. */
+/**
+ * Wraps a request as a call that may read stale data, up to `maxAgeMs` old. A `maxAgeMs` of 0
+ * allows any age.
+ */
 export function encodeStaleCall(request: Uint8Array, maxAgeMs: number): Uint8Array {
   const call = joinBytes([Uint8Array.of(MARKER, 0, 0, 0, 0), request]);
   putUint32(call, AGE_AT, Math.min(Math.ceil(maxAgeMs), 0xffffffff));
   return call;
 }
 
-/** Returns null for any other call. */
+/** Unwraps the output of `encodeStaleCall`. Returns null for any other call. */
 export function decodeStaleCall(
   call: Uint8Array,
 ): { request: Uint8Array; maxAgeMs: number } | null {

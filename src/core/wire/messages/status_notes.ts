@@ -16,7 +16,10 @@ function isInfo({ code }: Note): boolean {
   return INFO_NOTE_CODES.includes(code);
 }
 
-/** Omits the warnings that have no known code. Derives the codes if an older node sent none. */
+/**
+ * Returns the notes of a status, each with its code. Omits the warnings that have no known code.
+ * Derives the codes if an older node sent none.
+ */
 export function notesOf({ notes, noteCodes = [], warnings = [] }: NoteFields): Note[] {
   const problems = notes.filter((message) => !warnings.includes(message))
     .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
@@ -31,6 +34,7 @@ export function uncodedWarningsOf(status: NoteFields): string[] {
   return (status.warnings ?? []).filter((message) => !coded.includes(message));
 }
 
+/** Converts notes to the fields of a status: `notes`, `noteCodes` and `warnings`. */
 export function noteFields(notes: readonly Note[], uncoded: readonly string[] = []): NoteFields {
   const [problems, infos] = [notes.filter((note) => !isInfo(note)), notes.filter(isInfo)];
   const warnings = [...infos.map(({ message }) => message), ...uncoded];
@@ -41,10 +45,12 @@ export function noteFields(notes: readonly Note[], uncoded: readonly string[] = 
   };
 }
 
+/** Creates a note whose message is the fixed prefix of `code`, followed by `detail`. */
 export function prefixedNote(code: typeof LABELED_CODES[number], detail: string): Note {
   return { code, message: `${NOTE_PREFIXES[code]}${detail}` };
 }
 
+/** Returns the message of a note without the fixed prefix of its code. */
 export function noteDetail({ code, message }: Note): string {
   const labeled = LABELED_CODES.find((one) => one === code);
   return labeled === undefined ? message : withoutNotePrefix(labeled, message);

@@ -98,6 +98,7 @@ export function encodeChunks<Value>(
   return writer.take();
 }
 
+/** Returns the value that a field has if a message omits it. */
 export function fieldDefault(field: NamedField): unknown {
   if (field.use === "list") return NO_ITEMS;
   if (field.use === "choice" || field.use === "optional") return undefined;
@@ -109,6 +110,7 @@ export function fieldDefault(field: NamedField): unknown {
   return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
 }
 
+/** True if `value` is left out of an encoded message, because it is absent or the default. */
 export function isOmitted(
   { use, kind, names }: Pick<NamedField, "use" | "kind" | "names">,
   value: unknown,

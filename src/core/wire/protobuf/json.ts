@@ -31,8 +31,8 @@ type Values = Record<string, unknown>;
 const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>();
 
 /**
- * Yields one string for each chunk of {@linkcode EncodedItems}, so that the caller can do other
- * work between chunks.
+ * Encodes a message as JSON text, in parts. Yields one string for each chunk of
+ * {@linkcode EncodedItems}, so that the caller can do other work between chunks.
  */
 export function* jsonChunks<Value>(
   type: MessageType<Value>,
@@ -96,8 +96,8 @@ export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>):
 }
 
 /**
- * Returns long integers as strings so that they are not rounded, because some clients send 64-bit
- * ids as JSON numbers.
+ * Parses JSON, and returns long integers as strings so that they are not rounded. Some clients send
+ * 64-bit ids as JSON numbers.
  *
  * @throws {ProtocolError} If the text is not valid JSON.
  */

@@ -78,6 +78,7 @@ type ValueOf<All extends Fields> = {
   readonly [Name in keyof All]: All[Name] extends Field<infer Value> ? Value : never;
 };
 
+/** Declares a protobuf message type from its fields. */
 export function messageType<All extends Fields>(
   name: string,
   fields: All,
@@ -109,7 +110,10 @@ export function clampToSafeInteger(value: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-/** `names` are the names of the values, in order. The first name is the default. */
+/**
+ * Declares an enum field. `names` are the names of the values, in order. The first name is the
+ * default.
+ */
 export function enumField<const Names extends readonly string[]>(
   number: number,
   names: Names,
@@ -117,6 +121,7 @@ export function enumField<const Names extends readonly string[]>(
   return { number, kind: "word", use: "plain", names };
 }
 
+/** Declares a field that holds a nested message. */
 export function message<Value>(
   number: number,
   type: () => MessageType<Value>,
@@ -124,18 +129,22 @@ export function message<Value>(
   return { number, kind: "message", use: "plain", message: type };
 }
 
+/** Makes `field` a repeated field. */
 export function list<Value>(field: Field<Value>): Field<readonly Exclude<Value, undefined>[]> {
   return { ...field as Field<never>, use: "list" };
 }
 
+/** Makes `field` optional, so that it is undefined if a message omits it. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...field, use: "optional" };
 }
 
+/** Makes `field` a member of a `oneof`. */
 export function choice<Value>(field: Field<Value>): Field<Value | undefined> {
   return { ...field, use: "choice" };
 }
 
+/** Gives `field` a name in the schema that differs from its property name. */
 export function named<Value>(schemaName: string, field: Field<Value>): Field<Value> {
   return { ...field, schemaName };
 }
