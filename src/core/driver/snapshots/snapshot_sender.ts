@@ -3,6 +3,10 @@
  * with a bounded window of unacknowledged bytes. Heartbeats use a separate connection
  * (transport/bulk_lane.ts).
  *
+ * The window holds four chunks. It doubles if the follower stores a full window within a quarter of
+ * the election timeout, and halves otherwise. Chunks therefore stay small on a slow network, where a
+ * large one would outlast the probe timer and be sent twice.
+ *
  * An attempt starts with an empty chunk as a probe. The follower responds with the number of bytes
  * that it already has, and sending resumes from there. The attempt ends if the follower installs or
  * rejects the snapshot, the connection breaks, the follower stops responding, or the file cannot be
@@ -19,7 +23,11 @@
  */
 import type { SendSnapshot } from "../../consensus/effects.ts";
 import type { InstallSnapshotResponse } from "../../consensus/messages.ts";
-import { SNAPSHOT_SEND_BYTES_MAX, SNAPSHOT_WINDOW_BYTES_MAX } from "../../../base/limits.ts";
+import {
+  SNAPSHOT_WINDOW_BYTES_AFTER_LOSS,
+  SNAPSHOT_WINDOW_BYTES_MAX,
+  SNAPSHOT_WINDOW_BYTES_MIN,
+} from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import { ReaderClosedError } from "../../storage/snapshots/open_readers.ts";
@@ -34,6 +42,7 @@ import type { DriverView, Inbox } from "../inbox.ts";
 import type { SnapshotFaults } from "./snapshot_faults.ts";
 
 const PROBE_RETRIES_MAX = 5;
+const CHUNKS_PER_WINDOW = 4;
 
 /** How long the file stays open for the next attempt. */
 const KEPT_ELECTION_TIMEOUTS = 10;
@@ -56,6 +65,11 @@ interface SnapshotTransfer {
   nextOffset: number;
   /** The number of bytes that the follower has acknowledged as stored. */
   storedBytes: number;
+  /** The limit for the bytes that are sent but not yet stored. */
+  windowBytes: number;
+  windowBytesMax: number;
+  /** A chunk that filled the window. Its round trip decides the next size of the window. */
+  timedChunk: { readonly endOffset: number; readonly sentAtMs: number } | null;
   isReading: boolean;
   retries: number;
   isRefused: boolean;
@@ -119,18 +133,19 @@ export class SnapshotSender {
     const { storedBytes } = response;
     if (!transfer.hasResumeOffset) {
       transfer.hasResumeOffset = true;
-      transfer.nextOffset = storedBytes;
+      resumeAt(transfer, storedBytes);
     } else if (storedBytes < transfer.storedBytes) {
       // The follower has lost stored bytes. End this attempt, so that the next one probes again.
       return this.#endAttempt(transfer);
     } else if (transfer.retries > 0) {
       // This responds to a retried probe. Chunks that were sent before the probe and are not stored
       // were lost, so rewind.
-      transfer.nextOffset = storedBytes;
+      resumeAt(transfer, storedBytes);
     }
     transfer.retries = 0;
     transfer.storedBytes = storedBytes;
     transfer.nextOffset = Math.max(transfer.nextOffset, storedBytes);
+    this.#resizeWindow(transfer);
     this.#armProbeTimer(transfer);
     this.#sendMoreChunks(transfer);
   }
@@ -193,6 +208,9 @@ export class SnapshotSender {
       hasResumeOffset: false,
       nextOffset: 0,
       storedBytes: 0,
+      windowBytes: SNAPSHOT_WINDOW_BYTES_MIN,
+      windowBytesMax: SNAPSHOT_WINDOW_BYTES_MAX,
+      timedChunk: null,
       isReading: false,
       retries: 0,
       isRefused: false,
@@ -209,15 +227,27 @@ export class SnapshotSender {
     this.#armProbeTimer(transfer);
   }
 
+  #resizeWindow(transfer: SnapshotTransfer): void {
+    const { clock, electionTimeoutMs } = this.#options;
+    const { timedChunk, storedBytes, windowBytes, windowBytesMax } = transfer;
+    if (timedChunk === null || storedBytes < timedChunk.endOffset) return;
+    transfer.timedChunk = null;
+    const isFast = clock.nowMs() - timedChunk.sentAtMs < electionTimeoutMs / 4;
+    transfer.windowBytes = isFast
+      ? Math.min(2 * windowBytes, windowBytesMax)
+      : Math.max(windowBytes / 2, SNAPSHOT_WINDOW_BYTES_MIN);
+  }
+
   #sendMoreChunks(transfer: SnapshotTransfer): void {
-    const { snapshot: { totalBytes }, nextOffset, storedBytes, effect } = transfer;
-    const isFull = nextOffset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
+    const { snapshot: { totalBytes }, nextOffset, effect } = transfer;
+    const isFull = isWindowFull(transfer);
     if (transfer.isReading || !transfer.hasResumeOffset || isFull || nextOffset >= totalBytes) {
       return;
     }
     transfer.isReading = true;
+    const chunkBytes = chunkBytesOf(transfer);
     transfer.reader
-      .then((reader) => reader.read(nextOffset, SNAPSHOT_SEND_BYTES_MAX))
+      .then((reader) => reader.read(nextOffset, chunkBytes))
       .then((data) => {
         transfer.isReading = false;
         if (transfer.effect === null) return;
@@ -225,6 +255,10 @@ export class SnapshotSender {
         if (transfer.effect === effect && transfer.nextOffset === nextOffset) {
           if (!this.#sendChunk(transfer, nextOffset, data)) return;
           transfer.nextOffset = nextOffset + data.length;
+          if (isWindowFull(transfer)) {
+            const sentAtMs = this.#options.clock.nowMs();
+            transfer.timedChunk ??= { endOffset: transfer.nextOffset, sentAtMs };
+          }
         }
         this.#sendMoreChunks(transfer);
       }, (error) => this.#readFailed(transfer, error));
@@ -351,4 +385,24 @@ export class SnapshotSender {
     if (transfer.timer !== null) this.#options.clock.clearTimer(transfer.timer);
     transfer.timer = null;
   }
+}
+
+function chunkBytesOf({ windowBytes }: SnapshotTransfer): number {
+  return windowBytes / CHUNKS_PER_WINDOW;
+}
+
+/** True if the window has no space for another chunk. */
+function isWindowFull(transfer: SnapshotTransfer): boolean {
+  const { nextOffset, storedBytes, windowBytes } = transfer;
+  return nextOffset - storedBytes + chunkBytesOf(transfer) > windowBytes;
+}
+
+/** Continues at the offset that the follower has reported, with the smallest window. */
+function resumeAt(transfer: SnapshotTransfer, offset: number): void {
+  // An older follower drops the chunks beyond its queue, and each loss costs an election timeout.
+  // The handshake does not show the follower's release, so every loss lowers the limit.
+  if (offset < transfer.nextOffset) transfer.windowBytesMax = SNAPSHOT_WINDOW_BYTES_AFTER_LOSS;
+  transfer.nextOffset = offset;
+  transfer.windowBytes = SNAPSHOT_WINDOW_BYTES_MIN;
+  transfer.timedChunk = null;
 }

@@ -9,8 +9,12 @@ import type {
 import { verifiedMessage } from "../../../../src/core/driver/message_intake.ts";
 import { SnapshotIntake } from "../../../../src/core/driver/snapshots/snapshot_intake.ts";
 import { SnapshotSender } from "../../../../src/core/driver/snapshots/snapshot_sender.ts";
+import { isSameBytes } from "../../../../src/base/bytes.ts";
 import { ProtocolError } from "../../../../src/base/errors.ts";
-import { SNAPSHOT_SEND_BYTES_MAX, SNAPSHOT_WINDOW_BYTES_MAX } from "../../../../src/base/limits.ts";
+import {
+  SNAPSHOT_WINDOW_BYTES_MAX,
+  SNAPSHOT_WINDOW_BYTES_MIN,
+} from "../../../../src/base/limits.ts";
 import {
   type LogFields,
   type Logger,
@@ -27,6 +31,8 @@ import { DriverClock, ELECTION_TIMEOUT_MS, FakeDriver } from "../driver_world.ts
 import { configurationWith } from "../../../kit/configurations.ts";
 
 const EFFECT = { to: 2, term: 3, session: 1 };
+const MIB = 2 ** 20;
+const FIRST_CHUNK_BYTES = SNAPSHOT_WINDOW_BYTES_MIN / 4;
 
 function metaOf(lastIncludedIndex: number): SnapshotMeta {
   return {
@@ -42,7 +48,7 @@ function metaOf(lastIncludedIndex: number): SnapshotMeta {
 
 /** Returns snapshot bytes that vary by offset, so that a misplaced chunk is detected. */
 function bytesOf(lastIncludedIndex: number, chunks: number): Uint8Array {
-  const bytes = new Uint8Array(chunks * SNAPSHOT_SEND_BYTES_MAX - 5);
+  const bytes = new Uint8Array(chunks * FIRST_CHUNK_BYTES - 5);
   for (let i = 0; i < bytes.length; i += 1) bytes[i] = (i >>> 10) * 7 + lastIncludedIndex;
   return bytes;
 }
@@ -120,6 +126,11 @@ class Exchange {
     return this.driver.inputs.filter(({ type }) => type === "snapshotEnded");
   }
 
+  /** The size of the chunks that are sent but not delivered. */
+  get pendingBytes(): number {
+    return this.requests.reduce((sum, { data }) => sum + data.length, 0);
+  }
+
   /** Delivers the pending requests, then the responses to them. */
   async roundTrip(): Promise<void> {
     for (const request of this.requests.splice(0)) this.intake.enqueue({ from: 1, request });
@@ -185,8 +196,7 @@ describe("sending and receiving a snapshot", () => {
     await exchange.clock.runUntilIdle();
     exchange.sender.onResponse(2, exchange.responses.shift()!);
     await exchange.clock.runUntilIdle();
-    const ahead = exchange.requests.reduce((sum, { data }) => sum + data.length, 0);
-    assert.equal(ahead, SNAPSHOT_WINDOW_BYTES_MAX);
+    assert.equal(exchange.pendingBytes, SNAPSHOT_WINDOW_BYTES_MIN);
     await exchange.deliverAll();
     assert.deepEqual(exchange.received, [exchange.bytes]);
     assert.deepEqual(exchange.failures, []);
@@ -221,6 +231,8 @@ describe("sending and receiving a snapshot", () => {
 
   it("tolerates duplicate, late and out-of-order chunks (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
+    // The transfer must not end within three round trips.
+    exchange.bytes = bytesOf(10, 20);
     exchange.sender.send(EFFECT);
     const seen: InstallSnapshotRequest[] = [];
     for (let hop = 0; hop < 3; hop += 1) {
@@ -294,5 +306,74 @@ describe("sending and receiving a snapshot", () => {
       data: Uint8Array.of(1, 2, 3),
     } as const;
     assert.throws(() => verifiedMessage(request), ProtocolError);
+  });
+});
+
+describe("the window of a snapshot transfer", () => {
+  const LARGE = bytesOf(10, 24 * MIB / FIRST_CHUNK_BYTES);
+
+  /** Returns a transfer whose largest window is in flight. */
+  async function atLargestWindow(): Promise<Exchange> {
+    const exchange = new Exchange();
+    exchange.bytes = LARGE;
+    exchange.sender.send(EFFECT);
+    for (let hop = 0; hop < 5; hop += 1) await exchange.roundTrip();
+    assert.equal(exchange.pendingBytes, SNAPSHOT_WINDOW_BYTES_MAX);
+    return exchange;
+  }
+
+  function assertReceived({ received, failures }: Exchange): void {
+    assert.deepEqual([received.length, failures], [1, []]);
+    assert.ok(isSameBytes(received[0]!, LARGE));
+  }
+
+  it("stops growing at four chunks of 1 MiB, and halves after a slow round trip", async () => {
+    const exchange = await atLargestWindow();
+    await exchange.roundTrip();
+    assert.deepEqual(exchange.requests.map(({ data }) => data.length), [MIB, MIB, MIB, MIB]);
+    for (const windowBytes of [2 * MIB, MIB, MIB / 2, MIB / 2]) {
+      await exchange.clock.pass(ELECTION_TIMEOUT_MS / 4);
+      await exchange.roundTrip();
+      assert.ok(exchange.pendingBytes <= windowBytes, `${exchange.pendingBytes} bytes`);
+      assert.equal(exchange.requests.at(-1)!.data.length, windowBytes / 4);
+    }
+    await exchange.deliverAll();
+    assertReceived(exchange);
+  });
+
+  it("resumes from its largest size after a lost connection, and then stays at 1 MiB", async () => {
+    const exchange = await atLargestWindow();
+    const [, firstLost] = exchange.requests;
+    exchange.requests.length = 1;
+    await exchange.roundTrip();
+    exchange.requests = [];
+    exchange.sender.connectionLost(2);
+    exchange.sender.send(EFFECT);
+    await exchange.roundTrip();
+    assert.equal(exchange.requests[0]!.offset, firstLost!.offset);
+    let largestBytes = 0;
+    while (exchange.requests.length > 0) {
+      largestBytes = Math.max(largestBytes, exchange.pendingBytes);
+      await exchange.roundTrip();
+    }
+    assert.equal(largestBytes, MIB);
+    assertReceived(exchange);
+  });
+
+  it("stalls for only one election timeout if the follower queues just 1 MiB", async () => {
+    const exchange = await atLargestWindow();
+    let stalls = 0;
+    while (exchange.received.length === 0) {
+      if (exchange.requests.length === 0) {
+        stalls += 1;
+        await exchange.clock.pass(ELECTION_TIMEOUT_MS);
+      }
+      // Release 0.9.0 drops these chunks if it is busy while they arrive.
+      while (exchange.pendingBytes > MIB) exchange.requests.pop();
+      await exchange.roundTrip();
+      assert.ok(stalls <= 1);
+    }
+    assert.equal(stalls, 1);
+    assertReceived(exchange);
   });
 });

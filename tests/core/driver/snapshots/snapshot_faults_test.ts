@@ -221,10 +221,10 @@ describe("a follower without disk space for the leader's snapshot", () => {
       leastBytes = Math.min(leastBytes, disk.faults.capacityBytes - disk.usedBytes);
       return "ok";
     };
-    const chunks = world.chunksSent;
+    const { bytesSent } = world;
     await world.pass(20_000);
     assert.ok(leastBytes > freeBytes - 16 * 1024, `${leastBytes} bytes were left`);
-    assert.equal(world.chunksSent, chunks, "no chunks are wasted");
+    assert.equal(world.bytesSent, bytesSent, "no chunks are wasted");
     disk.faults.capacityBytes = Infinity;
     await world.caughtUp();
     assert.deepEqual(notes(), []);

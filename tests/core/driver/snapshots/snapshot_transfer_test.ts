@@ -20,16 +20,14 @@ describe("snapshot transfer between nodes", () => {
   it("resumes after a broken connection", async () => {
     const world = await new SnapshotTransferWorld("broken connections").formed();
     const lagging = await world.leaveBehind();
-    for (const chunk of [12, 15]) world.atChunk(chunk, () => world.disconnect(lagging));
+    for (const share of [0.8, 1]) world.atShare(share, () => world.disconnect(lagging));
     world.cluster.start(lagging);
     await world.put(20);
     await world.caughtUp();
-    assert.equal(world.disconnects, 2, "the transfer took fewer chunks");
+    assert.equal(world.disconnects, 2, "the transfer ended earlier");
     assert.equal(lagging.watch.installations, 1);
-    // A disconnect loses only the chunks in flight. Restarting would take 32 chunks.
-    const overwritten = 4;
-    const chunksMax = world.chunkCount + overwritten + 2 * 4;
-    assert.ok(world.chunksSent <= chunksMax, `${world.chunksSent} chunks`);
+    // A disconnect loses only the chunks in flight. Restarting would send over twice the snapshot.
+    assert.ok(world.bytesSent < 1.9 * world.snapshotBytes, `${world.bytesSent} bytes`);
     await world.checkStates();
   });
 
@@ -37,7 +35,7 @@ describe("snapshot transfer between nodes", () => {
     const world = await new SnapshotTransferWorld("leader change").formed();
     const lagging = await world.leaveBehind();
     let deposed: SimulatedNode | null = null;
-    world.atChunk(4, () => {
+    world.atShare(0.25, () => {
       deposed = world.cluster.leader;
       world.cluster.crash(deposed!, "power_loss");
     });
@@ -55,10 +53,10 @@ describe("snapshot transfer between nodes", () => {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
       const lagging = await world.leaveBehind();
       // Crash early, midway, and in the milliseconds after the last chunk.
-      const chunk = run < 2 ? 4 + 6 * run : world.chunkCount;
+      const share = [0.25, 0.7][run] ?? 1;
       const delayMs = run < 2 ? 0 : (run - 2) * 2;
       let crashed = false;
-      world.atChunk(chunk, () => {
+      world.atShare(share, () => {
         world.after(delayMs, () => {
           crashed = true;
           world.cluster.crash(lagging, run % 2 === 0 ? "power_loss" : "kill");

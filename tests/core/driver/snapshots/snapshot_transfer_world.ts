@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { SNAPSHOT_SEND_BYTES_MAX } from "../../../../src/base/limits.ts";
 import {
   machineName,
   SimulatedCluster,
@@ -25,10 +24,10 @@ const WAIT_MS = 60_000;
 export class SnapshotTransferWorld {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
-  /** The number of non-empty chunks sent so far. */
-  chunksSent = 0;
-  /** The number of chunks in a complete transfer. */
-  readonly chunkCount: number;
+  /** The size of all chunks sent so far. */
+  bytesSent = 0;
+  /** The size of the snapshot that was sent last. */
+  snapshotBytes = Infinity;
   disconnects = 0;
   readonly #errors: unknown[] = [];
   readonly #keys: number;
@@ -44,7 +43,6 @@ export class SnapshotTransferWorld {
     } = {},
   ) {
     this.#keys = keys;
-    this.chunkCount = Math.ceil((keys * VALUE_BYTES) / SNAPSHOT_SEND_BYTES_MAX);
     this.world = new SimulatedWorld({ seed, drain, onError: (error) => this.#errors.push(error) });
     this.world.network.faults.frameFault = ({ bytes }) => {
       this.#watch(bytes);
@@ -101,9 +99,9 @@ export class SnapshotTransferWorld {
     }
   }
 
-  /** Runs `action` after `chunk` chunks were sent. */
-  atChunk(chunk: number, action: () => void): void {
-    this.#actions.set(chunk, action);
+  /** Runs `action` after the chunks that were sent have reached this share of the snapshot's size. */
+  atShare(share: number, action: () => void): void {
+    this.#actions.set(share, action);
   }
 
   async pass(durationMs: number): Promise<void> {
@@ -170,9 +168,12 @@ export class SnapshotTransferWorld {
     if (frame.length < 4096) return;
     const message = decodePeerFrame(frame);
     if (message.type !== "installSnapshotRequest") return;
-    this.chunksSent += 1;
-    const action = this.#actions.get(this.chunksSent);
-    this.#actions.delete(this.chunksSent);
-    if (action !== undefined) this.after(0, action);
+    this.bytesSent += message.data.length;
+    this.snapshotBytes = message.totalBytes;
+    for (const [share, action] of this.#actions) {
+      if (this.bytesSent < share * message.totalBytes) continue;
+      this.#actions.delete(share);
+      this.after(0, action);
+    }
   }
 }
