@@ -599,6 +599,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.#backlog.applied(position.index) || awaitsStamps || awaitsUpgrade) this.wake();
   }
 
+  /** Starts a postponed snapshot if it can start now, although no entry has been applied. */
+  recheckSnapshot(): void {
+    const { applyLoop, checks, snapshotTaker } = this;
+    if (checks.isStuck || this.readableIndex < 0) return;
+    snapshotTaker.applied(applyLoop.position, checks.isRepairableByReplay);
+  }
+
   onRestored(position: AppliedPosition): void {
     if (this.#stateKeeper?.repairIfDamaged()) return;
     this.#stateKeeper?.onRestored(position);

@@ -53,6 +53,8 @@ export interface Store {
     readonly isFileBehind?: boolean;
     /** Set during an incomplete change that will shrink the file to this size. */
     readonly shrinkTargetBytes?: number | null;
+    /** The size of a large change that is incomplete or not yet in the file. Otherwise 0. */
+    readonly pendingChangeBytes?: number;
   } | null;
   /** The leader's service that turns calls into commands. */
   readonly calls: ServedMachine | null;

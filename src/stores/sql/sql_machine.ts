@@ -29,6 +29,9 @@ import {
 /** A shortage at fewer consecutive measurements can be the end of a snapshot or a large change. */
 const SHORTAGES_MIN = 3;
 
+/** More than ordinary writes leave unflushed between two checkpoints. */
+const PENDING_CHANGE_BYTES_MIN = 48 * 1024 * 1024;
+
 function partsOf(machine: SqlMachine): BuiltInParts {
   const snapshots = {
     ...DEFAULT_PARTS.snapshots,
@@ -46,6 +49,8 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   readonly limits: StoreLimits;
   /** The file names of the extensions that the SQLite processes load. */
   extensionNames: readonly string[] = [];
+  /** Staged and unflushed pages of this size postpone automatic snapshots. Tests lower it. */
+  pendingChangeBytesMin: number = PENDING_CHANGE_BYTES_MIN;
   /** The disk of this server, and the smallest disk that a quorum needs. */
   #diskBytes = { own: Infinity, quorum: Infinity };
   #disk = { free: Infinity, largest: 0 };
@@ -73,6 +78,15 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     } catch {
       return null;
     }
+  }
+
+  /** The size of the staged and unflushed pages, or 0 if ordinary writes can explain it. */
+  get pendingChangeBytes(): number {
+    const areFilesOpen = this.databaseVersion >= 0;
+    if (!areFilesOpen) return 0;
+    const { stagedPages, dirtyPages } = this.files.state;
+    const bytes = (stagedPages.size + dirtyPages.size) * PAGE_BYTES;
+    return bytes >= this.pendingChangeBytesMin ? bytes : 0;
   }
 
   get notes(): Note[] {

@@ -131,6 +131,7 @@ export class FakeDriver implements Inbox, DriverView {
   stateAgeMs = 0;
   logTimeMs = 1;
   readonly spaceProbe = { cause: null, failure: null, start: (): void => {} };
+  recheckSnapshot = (): void => {};
 
   get readableIndex(): Index {
     return this.isRestoring ? -1 : this.appliedIndex;

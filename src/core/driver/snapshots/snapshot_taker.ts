@@ -10,6 +10,10 @@
  * state machine. The last rule bounds the replay time after a restart. It never affects a
  * simulation, because virtual time does not advance while entries are applied.
  *
+ * A due snapshot waits while a large change of a database is pending. It would otherwise store both
+ * versions of the changed pages, and be outdated at once. A request, a lack of disk space, or twice
+ * the usual log beside that change still starts a snapshot.
+ *
  * If disk space is low, the node first takes the steps that need no space. It deletes older
  * snapshots, and compacts the log up to the newest durable snapshot. It then takes the next
  * snapshot early, while that still fits. The log always leaves enough space for the next snapshot,
@@ -60,6 +64,9 @@ const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
 
 const RETRY_AFTER_MS = 60_000;
 
+/** How often a postponed snapshot checks whether the large change is still pending. */
+const CHANGE_RECHECK_MS = 500;
+
 /**
  * The log is retained for a slow follower for this many snapshot intervals, in entries and bytes.
  */
@@ -89,6 +96,7 @@ const SNAPSHOT_BYTES_PER_MS = 100_000;
 
 type TakerDriver = Inbox & DriverView & {
   readonly spaceProbe: Pick<SpaceProbe, "start" | "cause" | "failure">;
+  recheckSnapshot(): void;
 };
 
 interface SnapshotWaiter {
@@ -143,6 +151,9 @@ export class SnapshotTaker {
   #isReclaiming = false;
   #notBeforeMs = -Infinity;
   #spaceRecheckTimer: TimerHandle | null = null;
+  #changeRecheckTimer: TimerHandle | null = null;
+  /** The index at which a large change first postponed the next snapshot. */
+  #postponedAtIndex: Index | null = null;
   /** The last time that a snapshot was considered while the disk was too full for the log. */
   #diskFullAttemptAtMs = -Infinity;
   /** The callers that need a snapshot that starts after their request. */
@@ -215,8 +226,12 @@ export class SnapshotTaker {
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     const isPostponed = awaitsReplay &&
       position.index - this.#lastBaseline.index < DIVERGED_INTERVALS_MAX * this.#everyEntries;
-    if (!isPostponed && this.#isDue(position)) this.#beginSnapshot();
-    else if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
+    if (!isPostponed && this.#isDue(position)) {
+      if (!this.#awaitsLargeChange(position)) return this.#beginSnapshot();
+      this.#postponedAtIndex ??= position.index;
+      this.#recheckChangeLater();
+    }
+    if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
       this.reclaimSpace();
     }
   }
@@ -241,6 +256,7 @@ export class SnapshotTaker {
     if (aheadCount === 0 || (aheadCount < 0 && persistent === undefined)) {
       this.#lastBaseline = this.#baselineAt(position);
       this.#appliedBytesAtSnapshot = position.appliedBytes;
+      this.#postponedAtIndex = null;
     }
     this.#beginForWaiters();
   }
@@ -357,6 +373,7 @@ export class SnapshotTaker {
   stop(): void {
     this.#isStopped = true;
     if (this.#spaceRecheckTimer !== null) this.#options.clock.clearTimer(this.#spaceRecheckTimer);
+    if (this.#changeRecheckTimer !== null) this.#options.clock.clearTimer(this.#changeRecheckTimer);
     for (const { reject } of this.#waiters.splice(0)) reject(stoppingError());
   }
 
@@ -377,12 +394,38 @@ export class SnapshotTaker {
   }
 
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
-    const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
-      appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
     if (this.#hasShrunkFrom(this.#peakStateBytes)) return true;
-    const hasShrunk = this.#hasShrunkFrom(this.#lastBaseline.stateBytes);
-    const isDue = (isLong && this.#hasLogGrownEnough(appliedBytes)) || this.#isReplaySlow(applyMs);
+    const last = this.#lastBaseline;
+    const hasShrunk = this.#hasShrunkFrom(last.stateBytes);
+    const isLong = this.#isLogLong(index - last.index, appliedBytes - last.appliedBytes);
+    const isDue = isLong || this.#isReplaySlow(applyMs);
     return (isDue || hasShrunk) && this.#options.clock.nowMs() >= this.#notBeforeMs;
+  }
+
+  /** True if this much log since the last snapshot makes the next one due. */
+  #isLogLong(entries: number, bytes: number): boolean {
+    const isLong = entries >= this.#everyEntries || bytes >= this.#everyBytes;
+    return isLong && this.#hasLogGrownEnough(bytes);
+  }
+
+  /**
+   * True if a due snapshot should wait for a large change. An abandoned import or a failing flush
+   * stays pending, so the wait ends when the rest of the log has twice the usual length.
+   */
+  #awaitsLargeChange({ index, appliedBytes }: AppliedPosition): boolean {
+    const changeBytes = this.#options.gate.store.database?.pendingChangeBytes ?? 0;
+    if (changeBytes === 0) return false;
+    const entries = index - this.#lastBaseline.index;
+    const otherBytes = appliedBytes - this.#lastBaseline.appliedBytes - changeBytes;
+    return !this.#isLogLong(entries / 2, otherBytes / 2);
+  }
+
+  /** The end of a flush applies no entry. The driver knows whether the state allows a snapshot. */
+  #recheckChangeLater(): void {
+    this.#changeRecheckTimer ??= this.#options.clock.setTimer(() => {
+      this.#changeRecheckTimer = null;
+      this.#driver.recheckSnapshot();
+    }, CHANGE_RECHECK_MS);
   }
 
   /** After `VACUUM` or a refused import, the old snapshot and the log still occupy the freed space. */
@@ -422,11 +465,11 @@ export class SnapshotTaker {
    * must grow by at least the snapshot's size, so that snapshots at most double the bytes written.
    * It must also grow by `SNAPSHOT_BYTES_APART_MIN`, because a log of that size is cheap to keep.
    */
-  #hasLogGrownEnough(appliedBytes: number): boolean {
+  #hasLogGrownEnough(grownBytes: number): boolean {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     if (bytes < SNAPSHOT_BYTES_LARGE) return true;
     const apart = Math.max(bytes, SNAPSHOT_BYTES_APART_MIN) * (1 + this.#jitter);
-    return appliedBytes - this.#lastBaseline.appliedBytes >= apart;
+    return grownBytes >= apart;
   }
 
   async #reclaimDiskSpace(): Promise<void> {
@@ -644,7 +687,9 @@ export class SnapshotTaker {
     this.#counts.lastFailed = false;
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
-    await this.#compactLog(index, past);
+    const dueIndex = this.#postponedAtIndex ?? index;
+    this.#postponedAtIndex = null;
+    await this.#compactLog(index, dueIndex, past);
     if (!this.#isStopped) this.withholdLogStart();
     const unsent = lastUnsentIndex(meta);
     if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
@@ -681,21 +726,24 @@ export class SnapshotTaker {
     };
   }
 
-  /** Retains the trailing entries, and the entries in `past` that rehearsals need. */
-  async #compactLog(index: Index, past: RetainedHistory | null): Promise<void> {
+  /**
+   * Retains the trailing entries, and the entries in `past` that rehearsals need. The limit for slow
+   * followers and the archive counts back from `dueIndex`, so that a postponed snapshot removes no
+   * more of their entries than a punctual one.
+   */
+  async #compactLog(index: Index, dueIndex: Index, past: RetainedHistory | null): Promise<void> {
     const { log } = this.#options;
-    /**
-     * Returns the last index to remove so that at most this many entries and bytes are retained.
-     */
-    const cutoff = (entries: number, bytes: number): Index =>
-      Math.max(index - entries, (log.firstIndexWithin?.(index, bytes) ?? 1) - 1);
+    /** Returns the last index to remove so that at most this much is retained up to `end`. */
+    const cutoff = (end: Index, entries: number, bytes: number): Index =>
+      Math.max(end - entries, (log.firstIndexWithin?.(end, bytes) ?? 1) - 1);
     const retentionLimit = cutoff(
+      dueIndex,
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyEntries,
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyBytes,
     );
     const unneeded = Math.min(this.#driver.compactableIndex, this.firstUnarchivedIndex() - 1);
     const allowed = Math.max(unneeded, retentionLimit);
-    const removable = Math.min(cutoff(this.#trailingEntries, this.#trailingBytes), allowed);
+    const removable = Math.min(cutoff(index, this.#trailingEntries, this.#trailingBytes), allowed);
     await this.#truncateLogPrefix(Math.min(removable, past?.index ?? removable));
     if (past === null || past.index >= removable || this.#isStopped) return;
     // Do not send followers the entries that are retained only for rehearsals.

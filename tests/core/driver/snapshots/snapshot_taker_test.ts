@@ -576,3 +576,101 @@ describe("a database that a change is shrinking", () => {
     assert.equal(await apply(14, 50), 400);
   });
 });
+
+describe("a large pending change of a database", () => {
+  const MIB = 2 ** 20;
+  const RECHECK_MS = 1_000;
+
+  /** A change of 300 MiB has made the first snapshot due at index 10. */
+  async function postponed(settings: ConstructorParameters<typeof TakerWorld>[0] = {}) {
+    const world = new TakerWorld(settings);
+    const database = { pendingChangeBytes: 300 * MIB };
+    const snapshots = { ...world.gate.store.snapshots, snapshotBytes: 300 * MIB };
+    Object.assign(world.gate.store, { database, snapshots });
+    const checks = { awaitsReplay: false };
+    const apply = async (index: Index, appliedMib: number) => {
+      const position = { ...positionAt(index), appliedBytes: appliedMib * MIB };
+      world.driver.recheckSnapshot = () => world.taker.applied(position, checks.awaitsReplay);
+      world.driver.recheckSnapshot();
+      await world.clock.runUntilIdle();
+    };
+    let keptBytes = 0;
+    world.log.keepFree = (bytes) => void (keptBytes = bytes);
+    await apply(10, 300);
+    await world.clock.pass(10 * RECHECK_MS);
+    assert.deepEqual(world.indexes, []);
+    return { world, database, checks, apply, keptBytes };
+  }
+
+  it("postpones the snapshot until its flush ends, and the log reserves space for it", async () => {
+    const { world, database, keptBytes } = await postponed();
+    assert.equal(keptBytes, 300 * MIB);
+    database.pendingChangeBytes = 0;
+    await world.clock.pass(RECHECK_MS);
+    assert.deepEqual(world.indexes, [10]);
+  });
+
+  it("starts no snapshot on a node that has diverged meanwhile", async () => {
+    const { world, database, checks } = await postponed();
+    checks.awaitsReplay = true;
+    database.pendingChangeBytes = 0;
+    await world.clock.pass(RECHECK_MS);
+    assert.deepEqual(world.indexes, []);
+  });
+
+  it("postpones no snapshot that is requested, or that a lack of space needs", async () => {
+    const requested = await postponed();
+    void requested.world.taker.trigger();
+    assert.deepEqual(requested.world.indexes, [10]);
+
+    const { world, apply } = await postponed();
+    world.store.free = 400 * MIB;
+    await apply(11, 310);
+    assert.deepEqual(world.indexes, [11]);
+  });
+
+  it("stops postponing at twice the usual log, if it is abandoned or never flushed", async () => {
+    const bytes = await postponed();
+    await bytes.apply(11, 300 + 2 * 256 - 1);
+    await bytes.apply(12, 300 + 2 * 256);
+    assert.deepEqual(bytes.world.indexes, [12]);
+
+    const entries = await postponed({ snapshotEvery: 10 });
+    await entries.apply(19, 300);
+    await entries.apply(20, 300);
+    assert.deepEqual(entries.world.indexes, [20]);
+  });
+
+  it("postpones the snapshot of a large database after many small writes", async () => {
+    const { world, database, apply } = await postponed({ snapshotEvery: 10 });
+    world.store.totalBytes = 300 * MIB;
+    void world.taker.trigger();
+    await world.complete();
+    database.pendingChangeBytes = 0;
+    await apply(90, 310);
+    database.pendingChangeBytes = 300 * MIB;
+    await apply(91, 610);
+    assert.deepEqual(world.indexes, [10]);
+  });
+
+  it("costs a slow archive no entries that a punctual snapshot would retain", async () => {
+    const { world, database, apply } = await postponed();
+    // Each entry has 100 MiB, so the limit for the archive is 25 entries.
+    world.log.firstIndexWithin = (last, bytes) =>
+      Math.max(1, last + 1 - Math.floor(bytes / (100 * MIB)));
+    world.taker.firstUnarchivedIndex = () => 5;
+    database.pendingChangeBytes = 0;
+    await apply(60, 6_000);
+    await world.complete();
+    assert.equal(world.log.firstIndex, 5);
+    await apply(70, 7_000);
+    await world.complete();
+    assert.equal(world.log.firstIndex, 46);
+  });
+
+  it("leaves no timer after a stop", async () => {
+    const { world } = await postponed();
+    world.taker.stop();
+    assert.equal(world.clock.waiting, 0);
+  });
+});

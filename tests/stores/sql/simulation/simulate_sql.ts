@@ -151,6 +151,8 @@ export function sqlSubject(
       const lateEffects = new LateEffects(strikes);
       return new class extends classOf(id) {
         readonly [SQL_ROUTES] = serveHrana;
+        // Otherwise no change would be large enough to postpone a snapshot.
+        override pendingChangeBytesMin = id % 2 === 0 ? 1024 * 1024 : Infinity;
         override readonly changeListeners: SqlWithKeys["changeListeners"] = new Set([
           () => receipts.changed(this),
         ]);

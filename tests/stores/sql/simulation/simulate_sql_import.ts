@@ -69,6 +69,8 @@ function importSubject(found: (error: unknown) => void): SimulationSubject {
       const runtime = context.cluster.nodes[id - 1]!.machine.runtime!;
       const late = new LateEffects(() => runtime.random.uint32() % 12 === 0 && !context.isCalm());
       return new class extends SqlWithKeys {
+        // Otherwise no import would be large enough to postpone a snapshot.
+        override pendingChangeBytesMin = id % 2 === 0 ? IMPORT_CHUNK_BYTES : Infinity;
         override apply(command: Uint8Array, entry: ApplyContext) {
           const result = super.apply(command, entry);
           const header = decodePartHeader(command);
