@@ -248,10 +248,12 @@ export class SqlWithKeys extends SqlMachine {
     const { apply, query } = SqlWithKeys.prototype;
     return {
       appliesInParts: true,
-      applyPart: (bytes, start, end, context) =>
-        hasSqlMagic(bytes, start, end) || this.apply !== apply
-          ? this.apply(bytes.slice(start, end), { ...context })
-          : this.#keysToChange().applyPart(bytes, start, end, context),
+      applyPart: (bytes, start, end, context) => {
+        if (this.apply !== apply) return this.apply(bytes.slice(start, end), { ...context });
+        // The page machine keeps no view of a command, so a part of 1 MiB needs no copy.
+        if (hasSqlMagic(bytes, start, end)) return this.apply(bytes.subarray(start, end), context);
+        return this.#keysToChange().applyPart(bytes, start, end, context);
+      },
       answersInParts: true,
       beginQuery: (bytes, context) =>
         this.query === query ? this.#keys.beginQuery(bytes, context) : null,

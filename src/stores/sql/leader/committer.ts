@@ -205,11 +205,18 @@ export class Committer {
     // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
     const receipts = this.#parts.machine.areReceiptsOn ? this.#receipts.take() : null;
     let part = 0;
-    const pageCount = await this.#wal.read(this.#committedPosition, target, (number, bytes) => {
-      encoder.add(number, this.#files.read(number), bytes);
-      if (encoder.pagesAdded < PART_PAGES_MAX) return undefined;
+    const pageCount = await this.#wal.read(this.#committedPosition, target, (pages) => {
+      const oldPages = this.#files.borrow(pages.map(({ number }) => number));
+      // A slice is smaller than a part, so it completes at most one.
+      let command: Uint8Array | null = null;
+      for (const [at, { number, bytes, checksum }] of pages.entries()) {
+        encoder.add(number, oldPages[at]!, bytes, checksum);
+        if (encoder.pagesAdded < PART_PAGES_MAX) continue;
+        command = encoder.finish({ ...change, part: part++, pageCount: 0 });
+      }
+      if (command === null) return undefined;
       this.#discardAbandonedReads();
-      return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
+      return this.#propose(command);
     });
     if (this.needsWalSync) {
       this.needsWalSync = false;

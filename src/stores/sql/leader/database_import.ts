@@ -21,6 +21,7 @@ import {
 import { PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
+import { SLICE_PAGES, sliceFrom, splitIntoPages } from "../pages/page_slices.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { DISK_FULL, importExceedsDisks, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
@@ -228,16 +229,22 @@ export class DatabaseImport {
 }
 
 function encodeDifferences(chunk: ImportChunk, files: PageFiles): PartEncoder {
-  // The copy has the alignment that the encoder needs.
-  const pages = new Uint8Array(chunk.pages);
-  if (chunk.firstPage === 1) setJournalMode(pages, "wal");
+  const { firstPage } = chunk;
+  // The encoder needs aligned pages, and the first page is modified.
+  const needsCopy = firstPage === 1 || chunk.pages.byteOffset % 4 !== 0;
+  const bytes = needsCopy ? new Uint8Array(chunk.pages) : chunk.pages;
+  if (firstPage === 1) setJournalMode(bytes, "wal");
+  const pages = splitIntoPages(bytes);
+  const lastPage = firstPage + pages.length - 1;
   const encoder = new PartEncoder();
-  for (let at = 0; at < pages.length; at += PAGE_BYTES) {
-    const number = chunk.firstPage + at / PAGE_BYTES;
-    const [before, after] = [files.read(number), pages.subarray(at, at + PAGE_BYTES)];
-    // A flush saves the new size only if a page has changed. An added page always needs space.
-    const isRequired = number === 1 || number > files.state.pageCount;
-    if (isRequired || !isSameBytes(before, after)) encoder.add(number, before, after);
+  for (let first = firstPage; first <= lastPage; first += SLICE_PAGES) {
+    files.borrow(sliceFrom(first, lastPage)).forEach((before, at) => {
+      const number = first + at;
+      const after = pages[number - firstPage]!;
+      // A flush saves the new size only if a page has changed. An added page always needs space.
+      const isRequired = number === 1 || number > files.state.pageCount;
+      if (isRequired || !isSameBytes(before, after)) encoder.add(number, before, after);
+    });
   }
   return encoder;
 }

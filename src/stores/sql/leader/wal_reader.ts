@@ -10,7 +10,8 @@ import { getUint32, getUint32BigEndian } from "../../../base/bytes.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import { pageChecksum } from "../pages/page_change.ts";
-import { type PageFiles, SLICE_PAGES } from "../pages/page_files.ts";
+import type { PageFiles } from "../pages/page_files.ts";
+import { SLICE_PAGES, sliceFrom } from "../pages/page_slices.ts";
 import {
   CHECKSUM_BYTES,
   COVERED_HEADER_BYTES,
@@ -25,8 +26,17 @@ import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 
 export const EMPTY_WAL: WalPosition = { commits: 0, frames: 0, salt: 0 };
 
-/** `bytes` is valid until the visitor has returned, or its promise has settled. */
-type PageVisitor = (number: number, bytes: Uint8Array) => Promise<void> | undefined;
+export interface WalPage {
+  readonly number: number;
+  readonly bytes: Uint8Array;
+  readonly checksum: number;
+}
+
+/**
+ * Receives at most `SLICE_PAGES` pages, in ascending order. Their bytes are valid until the visitor
+ * has returned, or its promise has settled.
+ */
+type PageVisitor = (pages: readonly WalPage[]) => Promise<void> | undefined;
 
 /** A frame that the WAL's index lists is missing or incomplete. */
 export class WalMismatchError extends Error {}
@@ -35,8 +45,7 @@ export class WalReader {
   readonly #files: PageFiles;
   readonly #buffer = new Uint8Array(SLICE_PAGES * FRAME_BYTES);
   readonly #page = new Uint8Array(PAGE_BYTES);
-  /** The last visited frame of each page: its offset after the WAL's header, and its checksum. */
-  readonly #frames = new Map<number, { at: number; crc: number }>();
+  readonly #lastFrames = new LastFrames();
   #file: File | null = null;
 
   constructor(files: PageFiles) {
@@ -48,8 +57,7 @@ export class WalReader {
     const { clock } = this.#files.context;
     const file = this.#file ?? await this.#open();
     const first = to.frames - framesBetween(from, to);
-    if (first === 0) this.#frames.clear();
-    const seen = new Set<number>();
+    if (first === 0) this.#lastFrames.clear();
     let pageCount: number | null = null;
     /** The checksum at the start of the later slice, which was read in the previous step. */
     let boundary: WalChecksum | null = null;
@@ -64,25 +72,24 @@ export class WalReader {
       // The older bytes can be the valid frames of a transaction that was rolled back.
       if (boundary !== null) requireSameChecksum(checksumAfter, boundary);
       boundary = checksumBefore;
-      for (let at = frames.length - FRAME_BYTES; at >= 0; at -= FRAME_BYTES) {
-        pageCount ??= getUint32BigEndian(frames, at + 4);
+      pageCount ??= getUint32BigEndian(frames, frames.length - FRAME_BYTES + 4);
+      const pages: WalPage[] = [];
+      for (let frame = end; frame > start; frame -= 1) {
+        const at = (frame - 1 - start) * FRAME_BYTES;
         const number = getUint32BigEndian(frames, at);
-        if (number > pageCount || seen.has(number)) continue;
-        seen.add(number);
+        const hasNewerFrame = this.#lastFrames.frameOf(number) > first;
+        if (number > pageCount || hasNewerFrame) continue;
         this.#verifyLastFrame(number);
-        const page = frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES);
-        this.#frames.set(number, { at: start * FRAME_BYTES + at, crc: pageChecksum(number, page) });
-        const pending = visit(number, page);
-        if (pending !== undefined) await pending;
+        const bytes = frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES);
+        const checksum = pageChecksum(number, bytes);
+        this.#lastFrames.set(number, frame, checksum);
+        pages.push({ number, bytes, checksum });
       }
+      const pending = visit(pages.sort((a, b) => a.number - b.number));
+      if (pending !== undefined) await pending;
     }
     if (pageCount === null || pageCount === 0) throw walIndexMismatchError();
-    // The change may derive from the pages that it cuts off, and no later check will see them.
-    for (let number = pageCount + 1; number <= this.#files.state.pageCount; number += 1) {
-      this.#files.read(number);
-      this.#verifyLastFrame(number);
-      if (number % SLICE_PAGES === 0) await nextTurn(clock);
-    }
+    if (pageCount < this.#files.state.pageCount) await this.#verifyPagesAfter(pageCount);
     return pageCount;
   }
 
@@ -113,13 +120,61 @@ export class WalReader {
     return checksumAt(bytes, 0);
   }
 
+  /** A change may derive from the pages that it cuts off, and no later check will see them. */
+  async #verifyPagesAfter(pageCount: number): Promise<void> {
+    const files = this.#files;
+    for (let first = pageCount + 1; first <= files.state.pageCount; first += SLICE_PAGES) {
+      const numbers = sliceFrom(first, files.state.pageCount);
+      files.borrow(numbers);
+      for (const number of numbers) this.#verifyLastFrame(number);
+      if (numbers.length === SLICE_PAGES) await nextTurn(files.context.clock);
+    }
+  }
+
   /** SQLite has read the frame without a checksum, and may have copied damage from it. */
   #verifyLastFrame(number: number): void {
-    const frame = this.#frames.get(number);
-    if (frame === undefined) return;
-    this.#file!.readNow!(this.#page, WAL_HEADER_BYTES + frame.at + FRAME_HEADER_BYTES);
-    this.#files.verifyPageChecksum(number, this.#page, frame.crc);
+    const frame = this.#lastFrames.frameOf(number);
+    if (frame === 0) return;
+    this.#file!.readNow!(this.#page, WAL_HEADER_BYTES + frame * FRAME_BYTES - PAGE_BYTES);
+    this.#files.verifyPageChecksum(number, this.#page, this.#lastFrames.checksumOf(number));
   }
+}
+
+/**
+ * Maps each page to its last visited frame, counted from 1, and to the checksum of that version. It
+ * uses typed arrays, because an object per page would need ten times the memory in a large change.
+ */
+class LastFrames {
+  /** Each block has two words for each of `SLICE_PAGES` consecutive pages. */
+  readonly #blocks = new Map<number, Uint32Array>();
+
+  /** Returns 0 if no frame of the page was visited. */
+  frameOf(number: number): number {
+    return this.#blocks.get(blockOf(number))?.[wordOf(number)] ?? 0;
+  }
+
+  checksumOf(number: number): number {
+    return this.#blocks.get(blockOf(number))![wordOf(number) + 1]!;
+  }
+
+  set(number: number, frame: number, checksum: number): void {
+    const block = this.#blocks.get(blockOf(number)) ?? new Uint32Array(2 * SLICE_PAGES);
+    this.#blocks.set(blockOf(number), block);
+    block[wordOf(number)] = frame;
+    block[wordOf(number) + 1] = checksum;
+  }
+
+  clear(): void {
+    this.#blocks.clear();
+  }
+}
+
+function blockOf(number: number): number {
+  return Math.floor(number / SLICE_PAGES);
+}
+
+function wordOf(number: number): number {
+  return 2 * (number % SLICE_PAGES);
 }
 
 /** Returns the checksum of the last frame. */

@@ -15,6 +15,11 @@ import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
 import { FailedSyncError } from "../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../core/storage/sync_file.ts";
 
+/** A write starts a sync at this many unsynced bytes. A larger sync would delay those of the log. */
+const JOURNAL_SYNC_BYTES = 8 * 1024 * 1024;
+/** This limit is lower, because a flush writes as much again during the sync. */
+const DATABASE_SYNC_BYTES = 4 * 1024 * 1024;
+
 type FailureListener = (error: FailedSyncError) => void;
 
 /** An open file that remembers its first failed sync. */
@@ -22,7 +27,11 @@ export class SyncedFile {
   readonly file: File;
   /** After a failure, every sync rejects with this error. */
   failure: FailedSyncError | null = null;
+  /** `write` starts a sync at this many unsynced bytes. */
+  syncBytes = Infinity;
   readonly #onFailure: FailureListener;
+  /** The bytes that `write` has written since the last request of a sync. */
+  #unsyncedBytes = 0;
   /** Settles after the last requested sync. It never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
   #pendingCount = 0;
@@ -34,11 +43,25 @@ export class SyncedFile {
     this.#onFailure = onFailure;
   }
 
+  /** Writes consecutive pages, and starts a sync in the background if one is due. */
+  write(pages: readonly Uint8Array[], position: number): void {
+    this.file.write(pages, position);
+    for (const { length } of pages) this.#unsyncedBytes += length;
+    if (this.#unsyncedBytes >= this.syncBytes) this.syncInBackground();
+  }
+
+  /** Waits for the running sync if the next one is already due. Rejects after a failed sync. */
+  async throttle(): Promise<void> {
+    if (this.#unsyncedBytes >= this.syncBytes) await this.#queue;
+    if (this.failure !== null) throw this.failure;
+  }
+
   /**
    * Runs a sync after the earlier ones have ended. Of two concurrent syncs, only one would report a
    * failure.
    */
   sync(): Promise<void> {
+    this.#unsyncedBytes = 0;
     this.#pendingCount += 1;
     const sync = this.#queue.then(() => this.#syncNow()).finally(() => this.#pendingCount -= 1);
     this.#queue = sync.catch(() => {});
@@ -80,6 +103,8 @@ export class FileSyncs {
   constructor(database: File, journal: File, onDamage: FailureListener) {
     this.database = new SyncedFile(database, onDamage);
     this.journal = new SyncedFile(journal, onDamage);
+    this.database.syncBytes = DATABASE_SYNC_BYTES;
+    this.journal.syncBytes = JOURNAL_SYNC_BYTES;
   }
 
   /** Throws if a sync of the database file or the journal has failed. */

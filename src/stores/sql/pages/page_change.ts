@@ -23,6 +23,8 @@ export const PART_PAGES_MAX = 256;
 
 const HEADER_BYTES = 28;
 const PAGE_WORDS = PAGE_BYTES / 4;
+/** Up to this length, a loop copies a range faster than `set`, which needs a subarray. */
+const SHORT_RANGE_BYTES = 48;
 
 export interface PartHeader {
   /** The change is void unless the database is at this version. */
@@ -46,7 +48,12 @@ export class PartEncoder {
   #wordCount = HEADER_BYTES / 4;
 
   /** Both pages must start at a multiple of four bytes in their buffers. */
-  add(number: number, before: Uint8Array, after: Uint8Array): void {
+  add(
+    number: number,
+    before: Uint8Array,
+    after: Uint8Array,
+    checksum: number = pageChecksum(number, after),
+  ): void {
     // A typed array would silently drop the words after its end.
     assert(this.pagesAdded < PART_PAGES_MAX, "page {} is added to a full part", number);
     const old = new Int32Array(before.buffer, before.byteOffset, PAGE_WORDS);
@@ -54,7 +61,7 @@ export class PartEncoder {
     const words = this.#words;
     let length = this.#wordCount;
     words[length++] = number;
-    words[length++] = pageChecksum(number, after);
+    words[length++] = checksum;
     for (let at = 0; at < PAGE_WORDS; at += 1) {
       if (old[at] === next[at]) continue;
       const start = at;
@@ -116,30 +123,47 @@ function endOfPages(command: Uint8Array): number {
   return lengthAt - getUint32(command, lengthAt);
 }
 
-/**
- * Yields the new version of each page in the command, and the version `before` it.
- *
- * @throws {Error} If a result differs from the page that the leader has.
- */
-export function* patchedPages(
-  command: Uint8Array,
-  readPage: (number: number) => Uint8Array,
-): Generator<{ number: number; checksum: number; before: Uint8Array; bytes: Uint8Array }, void> {
+/** The changes to one page in a command. */
+export interface PagePatch {
+  readonly number: number;
+  /** The checksum of the page's new version. */
+  readonly checksum: number;
+  /** The offset of the page's first range in the command. */
+  readonly rangesAt: number;
+}
+
+/** Lists the pages of a command in ascending order. */
+export function patchesOf(command: Uint8Array): PagePatch[] {
+  const patches: PagePatch[] = [];
   const pagesEnd = endOfPages(command);
   for (let at = HEADER_BYTES; at < pagesEnd; at += 4) {
     const number = getUint32(command, at);
     const checksum = getUint32(command, at + 4);
-    const before = readPage(number);
-    const bytes = before.slice();
     at += 8;
+    patches.push({ number, checksum, rangesAt: at });
     for (let range = getUint32(command, at); range !== 0; range = getUint32(command, at)) {
-      const end = at + 4 + (range >>> 16);
-      bytes.set(command.subarray(at + 4, end), range & 0xffff);
-      at = end;
+      at += 4 + (range >>> 16);
     }
-    if (pageChecksum(number, bytes) !== checksum) {
-      throw new Error(`Page ${number} of the SQL database differs from the leader's page`);
-    }
-    yield { number, checksum, before, bytes };
+  }
+  return patches.sort((a, b) => a.number - b.number);
+}
+
+/**
+ * Turns the previous version of a page into the new one, in place.
+ *
+ * @throws {Error} If the result differs from the page that the leader has.
+ */
+export function applyPatch(command: Uint8Array, patch: PagePatch, page: Uint8Array): void {
+  let at = patch.rangesAt;
+  for (let range = getUint32(command, at); range !== 0; range = getUint32(command, at)) {
+    const start = at + 4;
+    const length = range >>> 16;
+    const offset = range & 0xffff;
+    if (length > SHORT_RANGE_BYTES) page.set(command.subarray(start, start + length), offset);
+    else for (let byte = 0; byte < length; byte += 1) page[offset + byte] = command[start + byte]!;
+    at = start + length;
+  }
+  if (pageChecksum(patch.number, page) !== patch.checksum) {
+    throw new Error(`Page ${patch.number} of the SQL database differs from the leader's page`);
   }
 }

@@ -29,18 +29,16 @@ import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
+import { PageReader } from "./page_reader.ts";
+import { endOfRun, inSlices, SLICE_PAGES, sliceFrom } from "./page_slices.ts";
 import { copyState, decodeRecord, encodeRecord, newState, type PageState } from "./page_state.ts";
 
 const DATABASE = "database";
 const JOURNAL = "journal";
 const RECORD = "record";
 
-/** The number of pages that are read or written before yielding to the event loop. */
-export const SLICE_PAGES = 64;
-/** A larger sync would delay the syncs of the log. */
-const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
-/** The journal has a higher limit, because only a whole save syncs it. */
-const UNSYNCED_JOURNAL_BYTES_MAX = 64 * 1024 * 1024;
+/** A flush of more than this is followed by a save, which frees its slots in the journal. */
+const LARGE_FLUSH_BYTES = 32 * 1024 * 1024;
 
 const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
 
@@ -70,6 +68,7 @@ export class PageFiles {
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
   recordBytes = 0;
   readonly #databaseFile: File;
+  readonly #reader: PageReader;
   readonly #assertions: PageAssertions;
   /** The states of the snapshots in progress. */
   readonly #snapshotStates = new Set<PageState>();
@@ -79,20 +78,20 @@ export class PageFiles {
   /** True if the leader has proposed a change during the current flush. */
   #hasProposedDuringFlush = false;
   #verifying: Promise<void> | null = null;
-  #unsyncedBytes = 0;
   #isSaving = false;
   #isClosed = false;
 
   private constructor(
     context: PersistentContext,
     database: File,
-    journal: PageJournal,
+    journal: { readonly file: File; readonly bytes: number },
     assertions: PageAssertions,
   ) {
     this.context = context;
     this.#databaseFile = database;
-    this.journal = journal;
     this.syncs = new FileSyncs(database, journal.file, (error) => this.#reportFailedSync(error));
+    this.journal = new PageJournal(this.syncs.journal, journal.bytes, assertions);
+    this.#reader = new PageReader(database, this.journal, this.verifyPageChecksum.bind(this));
     this.flushLag = new FlushLag(context.clock);
     this.#assertions = assertions;
   }
@@ -107,8 +106,7 @@ export class PageFiles {
     const database = await files.open(`${dataPath}/${DATABASE}`, mode);
     try {
       const file = await files.open(`${dataPath}/${JOURNAL}`, mode);
-      const journal = new PageJournal(file, journalBytes, assertions);
-      return new PageFiles(context, database, journal, assertions);
+      return new PageFiles(context, database, { file, bytes: journalBytes }, assertions);
     } catch (error) {
       await database.close();
       throw error;
@@ -164,37 +162,23 @@ export class PageFiles {
   read(number: number, state: PageState = this.state): Uint8Array {
     if (number > state.pageCount) return ZERO_PAGE;
     const page = state.dirtyPages.get(number);
-    return page === undefined ? this.readRange(state, number, 1) : this.readJournal(number, page);
+    return page === undefined ? this.#reader.copy([number], state) : this.readJournal(number, page);
   }
 
-  /** Reads at most `countMax` pages into a new buffer. */
-  readRange(state: PageState, first: number, countMax: number): Uint8Array {
-    const bytes = this.#readFileRange(state, first, countMax);
-    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
-      const number = first + at / PAGE_BYTES;
-      const page = state.dirtyPages.get(number);
-      if (page !== undefined) bytes.set(this.readJournal(number, page), at);
-    }
-    return bytes;
+  /** Reads the slice of pages that starts at `first` into a new buffer. */
+  readSlice(first: number, state: PageState): Uint8Array {
+    return this.#reader.copy(sliceFrom(first, state.pageCount), state);
   }
 
-  /** Reads a range of the database file, and verifies the pages that are not dirty. */
-  #readFileRange(state: PageState, first: number, countMax: number): Uint8Array {
-    const count = Math.min(countMax, state.pageCount + 1 - first);
-    const bytes = new Uint8Array(count * PAGE_BYTES);
-    this.#databaseFile.readNow!(bytes, (first - 1) * PAGE_BYTES);
-    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
-      const number = first + at / PAGE_BYTES;
-      if (state.dirtyPages.has(number)) continue;
-      const pageBytes = bytes.subarray(at, at + PAGE_BYTES);
-      this.verifyPageChecksum(number, pageBytes, state.checksums[number]!);
-    }
-    return bytes;
+  /**
+   * Reads at most `SLICE_PAGES` pages into a reused buffer, which is fastest in ascending order. The
+   * caller may modify them. They are valid until the next call, so do not keep them across `await`.
+   */
+  borrow(numbers: readonly number[], state: PageState = this.state): Uint8Array[] {
+    return this.#reader.borrow(numbers, state);
   }
 
   readJournal(number: number, page: JournalPage): Uint8Array {
-    // A lost slot has a wrong checksum, which would raise the alarm although SQLite never reads it.
-    if (this.syncs.journal.failure !== null) throw this.syncs.journal.failure;
     const bytes = this.journal.read(page);
     if (bytes !== page.content) this.verifyPageChecksum(number, bytes, page.checksum);
     return bytes;
@@ -208,9 +192,11 @@ export class PageFiles {
   async #verifyAllPages(): Promise<void> {
     const onIntact = this.context.damageAlarm?.beginCheck();
     for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
+      const { pageCount, dirtyPages } = this.state;
+      const numbers = sliceFrom(first, pageCount);
       // SQLite may have read a damaged page of the database file before the journal failed.
-      if (this.syncs.journal.failure !== null) this.#readFileRange(this.state, first, SLICE_PAGES);
-      else this.readRange(this.state, first, SLICE_PAGES);
+      const skipsJournal = this.syncs.journal.failure !== null;
+      this.borrow(skipsJournal ? numbers.filter((number) => !dirtyPages.has(number)) : numbers);
       await sleep(this.context.clock, 1);
     }
     if (!this.#isClosed) onIntact?.();
@@ -244,7 +230,6 @@ export class PageFiles {
     // Until the record is replaced, a crash can return to any of these states.
     journalPagesOf([...this.#recoverableStates, state])
       .forEach((page) => this.journal.assertInFile(page));
-    this.journal.unsyncedBytes = 0;
     await this.syncs.journal.sync();
     const bytes = encodeRecord(state, mark);
     this.recordBytes = bytes.length;
@@ -284,7 +269,7 @@ export class PageFiles {
       dirtyPages.get(number) === page && dirtyPages.delete(number)
     );
     // Otherwise an idle node would keep a large journal, and no offline check would read the pages.
-    const bytesMin = dirtyPages.size === 0 ? 0 : 4 * UNSYNCED_BYTES_MAX;
+    const bytesMin = dirtyPages.size === 0 ? 0 : LARGE_FLUSH_BYTES;
     if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
   }
 
@@ -296,7 +281,7 @@ export class PageFiles {
       hooks.written?.();
       return true;
     } finally {
-      await this.sync();
+      await this.syncs.database.sync();
     }
   }
 
@@ -314,13 +299,9 @@ export class PageFiles {
     this.context.reportDamage(error);
   }
 
-  /**
-   * True if the journal has many unsynced pages, or if saves would shrink it, as after a discarded
-   * change or a snapshot.
-   */
+  /** True if saves would shrink the journal, as after a discarded change or a snapshot. */
   get needsEarlySave(): boolean {
     if (this.#isClosed) return false;
-    if (this.journal.unsyncedBytes >= UNSYNCED_JOURNAL_BYTES_MAX) return true;
     const counts = [this.state, ...this.#snapshotStates]
       .map(({ dirtyPages, stagedPages }) => dirtyPages.size + stagedPages.size);
     return this.journal.isLargerThanNeeded(counts.reduce((a, b) => a + b));
@@ -329,18 +310,6 @@ export class PageFiles {
   /** True if a flush would first copy more than `count` truncated pages for a running snapshot. */
   mustPreserve(count: number): boolean {
     return [...this.#snapshotStates].some((view) => view.pageCount > this.state.pageCount + count);
-  }
-
-  /** Writes consecutive pages into the database file. */
-  async write(first: number, pages: readonly Uint8Array[]): Promise<void> {
-    this.#databaseFile.write(pages, (first - 1) * PAGE_BYTES);
-    for (const { length } of pages) this.#unsyncedBytes += length;
-    if (this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.sync();
-  }
-
-  sync(): Promise<void> {
-    this.#unsyncedBytes = 0;
-    return this.syncs.database.sync();
   }
 
   /** Deletes the files. Open views stay readable. */
@@ -366,15 +335,19 @@ export class PageFiles {
   /** Copies the pages that `view` reads from the database file, and that the flush will destroy. */
   async #preserveSnapshotPages(view: PageState, flushed: PageState): Promise<void> {
     const numbers = [...flushed.dirtyPages.keys()];
-    for (let number = view.pageCount; number > flushed.pageCount; number -= 1) numbers.push(number);
-    for (const number of numbers) {
+    for (let number = flushed.pageCount + 1; number <= view.pageCount; number += 1) {
+      numbers.push(number);
+    }
+    const isOnlyInFile = (number: number): boolean =>
+      number <= view.pageCount && !view.dirtyPages.has(number);
+    for (const slice of inSlices(numbers.filter(isOnlyInFile))) {
       if (!this.#snapshotStates.has(view)) return;
-      if (number > view.pageCount || view.dirtyPages.has(number)) continue;
-      view.dirtyPages.set(
-        number,
-        this.journal.add(view.checksums[number]!, this.read(number, view)),
-      );
-      if (view.dirtyPages.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+      const pages = this.borrow(slice, view)
+        .map((content, at) => ({ checksum: view.checksums[slice[at]!]!, content }));
+      const isFullSlice = slice.length === SLICE_PAGES;
+      this.journal.addBorrowed(pages, isFullSlice);
+      slice.forEach((number, at) => view.dirtyPages.set(number, pages[at]!));
+      if (isFullSlice) await nextTurn(this.context.clock);
     }
   }
 
@@ -393,10 +366,16 @@ export class PageFiles {
   }
 
   async #writeChangedPages(state: PageState): Promise<void> {
-    let count = 0;
-    for (const number of state.dirtyPages.keys()) {
-      await this.write(number, [this.read(number, state)]);
-      if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+    const { database } = this.syncs;
+    for (const numbers of inSlices(state.dirtyPages.keys())) {
+      const pages = this.borrow(numbers, state);
+      for (let start = 0; start < numbers.length;) {
+        const end = endOfRun(numbers, start);
+        database.write(pages.slice(start, end), (numbers[start]! - 1) * PAGE_BYTES);
+        start = end;
+      }
+      await database.throttle();
+      if (numbers.length === SLICE_PAGES) await nextTurn(this.context.clock);
     }
     await truncateInSteps(this.#databaseFile, state.pageCount * PAGE_BYTES);
   }

@@ -7,7 +7,9 @@
 import type { File } from "../../../base/runtime/runtime.ts";
 import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import type { SyncedFile } from "./file_syncs.ts";
 import type { PageAssertions } from "./page_assertions.ts";
+import { endOfRun, SLICE_PAGES } from "./page_slices.ts";
 
 const MEMORY_PAGES_MAX = 1024;
 const MOVED_PAGES_MAX = 2048;
@@ -26,9 +28,8 @@ export interface JournalPages {
 export class PageJournal {
   /** The file keeps this many slots, because overwriting is faster than growing. Tests lower it. */
   slotsKept = 8192;
-  /** The bytes that were written since the last save. */
-  unsyncedBytes = 0;
   readonly file: File;
+  readonly #syncedFile: SyncedFile;
   readonly #pagesInMemory = new Set<JournalPage>();
   readonly #assertions: PageAssertions;
   /** One element for each slot of the file. It is null if the slot has no current page. */
@@ -37,8 +38,9 @@ export class PageJournal {
   #freeSlots: number[] = [];
   #isShrinking = false;
 
-  constructor(file: File, fileBytes: number, assertions: PageAssertions) {
-    this.file = file;
+  constructor(syncedFile: SyncedFile, fileBytes: number, assertions: PageAssertions) {
+    this.file = syncedFile.file;
+    this.#syncedFile = syncedFile;
     this.#assertions = assertions;
     this.#slots = new Array(Math.floor(fileBytes / PAGE_BYTES)).fill(null);
   }
@@ -50,14 +52,21 @@ export class PageJournal {
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
   add(checksum: number, bytes: Uint8Array): JournalPage {
     const page = { checksum, content: bytes };
-    this.#pagesInMemory.add(page);
-    if (this.#pagesInMemory.size % MEMORY_PAGES_MAX !== 0 || this.#isShrinking) return page;
-    try {
-      this.write(this.#pagesInMemory);
-    } catch {
-      // The pages stay in memory. Their number is bounded, because a full disk also stops the log.
-    }
+    this.#keepInMemory(page);
     return page;
+  }
+
+  /**
+   * Adds pages whose memory the caller will reuse. The pages of a large change go straight into the
+   * file, which avoids copying them. Never fails, like `add`.
+   */
+  addBorrowed(pages: readonly JournalPage[], isLargeChange: boolean): void {
+    if (isLargeChange) this.#tryWrite(pages);
+    for (const page of pages) {
+      if (typeof page.content === "number") continue;
+      page.content = page.content.slice();
+      this.#keepInMemory(page);
+    }
   }
 
   /** Avoids writing a page that a newer version has replaced. The page stays readable. */
@@ -81,24 +90,34 @@ export class PageJournal {
     this.#assertions.assert(hasSlot, "a page in use has no journal slot");
   }
 
+  /** Returns the page's bytes or its slot. Throws after a failed sync of the file. */
+  contentOf(page: JournalPage): Uint8Array | number {
+    // A lost slot has a wrong checksum, which would raise the alarm although SQLite never reads it.
+    if (this.#syncedFile.failure !== null) throw this.#syncedFile.failure;
+    if (typeof page.content === "number") this.assertInFile(page);
+    return page.content;
+  }
+
   /** The caller must verify the checksum, and must not modify the result. */
   read(page: JournalPage): Uint8Array {
-    const { content } = page;
+    const content = this.contentOf(page);
     if (typeof content !== "number") return content;
-    this.assertInFile(page);
     const bytes = new Uint8Array(PAGE_BYTES);
     this.file.readNow!(bytes, content * PAGE_BYTES);
     return bytes;
   }
 
-  /** Moves the pages from memory into the file, without a sync. */
+  /** Moves the pages from memory into the file. They are not durable yet. */
   write(pages: JournalPages): void {
     this.#assertions.assert(!this.#isShrinking, "the journal is written during its truncation");
+    const unwritten: JournalPage[] = [];
     pages.forEach((page) => {
-      if (typeof page.content === "number") return;
-      this.#writeToFreeSlot(page, page.content);
-      this.#pagesInMemory.delete(page);
+      if (typeof page.content !== "number") unwritten.push(page);
     });
+    for (let at = 0; at < unwritten.length; at += SLICE_PAGES) {
+      const slice = unwritten.slice(at, at + SLICE_PAGES);
+      this.#writeToFreeSlots(slice, slice.map(({ content }) => content as Uint8Array));
+    }
   }
 
   /**
@@ -111,7 +130,7 @@ export class PageJournal {
     const pages = this.#slots.slice(usedCount).filter((page) => page !== null);
     for (const page of pages.slice(0, Math.min(MOVED_PAGES_MAX, this.#freeSlots.length))) {
       const oldSlot = page.content as number;
-      this.#writeToFreeSlot(page, this.read(page));
+      this.#writeToFreeSlots([page], [this.read(page)]);
       this.#slots[oldSlot] = null;
     }
   }
@@ -141,12 +160,35 @@ export class PageJournal {
     }
   }
 
-  #writeToFreeSlot(page: JournalPage, bytes: Uint8Array): void {
-    const slot = this.#freeSlots.at(-1) ?? this.#slots.length;
-    this.file.write([bytes], slot * PAGE_BYTES);
-    this.#freeSlots.pop();
-    this.#slots[slot] = page;
-    page.content = slot;
-    this.unsyncedBytes += PAGE_BYTES;
+  #keepInMemory(page: JournalPage): void {
+    this.#pagesInMemory.add(page);
+    if (this.#pagesInMemory.size % MEMORY_PAGES_MAX === 0) this.#tryWrite(this.#pagesInMemory);
+  }
+
+  #tryWrite(pages: JournalPages): void {
+    if (this.#isShrinking) return;
+    try {
+      this.write(pages);
+    } catch {
+      // The pages stay in memory. Their number is bounded, because a full disk also stops the log.
+    }
+  }
+
+  /** Writes each run of slots at once. If that fails, the slots of the run stay free. */
+  #writeToFreeSlots(pages: readonly JournalPage[], contents: readonly Uint8Array[]): void {
+    const free = this.#freeSlots;
+    const slots = pages.map((_, at) => free.at(-1 - at) ?? this.#slots.length + at - free.length);
+    for (let start = 0; start < pages.length;) {
+      const end = endOfRun(slots, start);
+      this.#syncedFile.write(contents.slice(start, end), slots[start]! * PAGE_BYTES);
+      for (let at = start; at < end; at += 1) {
+        const page = pages[at]!;
+        free.pop();
+        page.content = slots[at]!;
+        this.#slots[page.content] = page;
+        this.#pagesInMemory.delete(page);
+      }
+      start = end;
+    }
   }
 }

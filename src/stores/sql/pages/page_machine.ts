@@ -20,14 +20,16 @@ import { emptyDatabase, freePageCount } from "./database_header.ts";
 import { FLUSH_PAGES } from "./flush_lag.ts";
 import { PageAssertions } from "./page_assertions.ts";
 import {
+  applyPatch,
   decodePartHeader,
   pageChecksum,
   type PartHeader,
-  patchedPages,
+  patchesOf,
   receiptsOf,
 } from "./page_change.ts";
 import { PageFiles } from "./page_files.ts";
 import type { JournalPage } from "./page_journal.ts";
+import { inSlices } from "./page_slices.ts";
 import { restorePageFiles, snapshotChunks } from "./page_snapshot.ts";
 import { ReceiptRing } from "./receipts.ts";
 
@@ -133,21 +135,18 @@ export class PageMachine implements PersistentStateMachine {
     return mark;
   }
 
+  /** Keeps no view of `command`. */
   apply(command: Uint8Array, { index }: ApplyContext): Uint8Array {
     this.#assertions.throwIfFailed();
     const header = decodePartHeader(command);
     if (header === null) throw newerCommandError(index, "a SQL change in an unknown format");
     const { files } = this;
-    const { context, state, journal } = files;
+    const { context, state } = files;
     if (header.version === CLEAR_ALARM.version) context.damageAlarm?.clear(header.changeId, index);
     if (header.version !== state.version) return VOID;
     if (header.part === 0) state.stagedPages.clear();
     else if (header.changeId !== state.stagedId || header.part !== state.stagedParts) return VOID;
-    const pages = patchedPages(command, (page) => files.read(page));
-    for (const { number, checksum, before, bytes } of pages) {
-      this.onPagePatched?.(before, bytes);
-      state.stagedPages.set(number, journal.add(checksum, bytes));
-    }
+    this.#stagePages(command, header);
     state.stagedId = header.changeId;
     state.stagedParts = header.part + 1;
     if (header.pageCount === 0) return APPLIED;
@@ -234,9 +233,8 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   /**
-   * Truncates oversized files, syncs the journal during a large change, and starts a flush that a
-   * failure or a restart has left undone. Call it periodically, because a reader or a snapshot can
-   * delay a truncation.
+   * Truncates oversized files, and starts a flush that a failure or a restart has left undone. Call
+   * it periodically, because a reader or a snapshot can delay a truncation.
    */
   async shrinkFile(): Promise<void> {
     if (this.#files?.needsEarlySave) this.#files.context.save().catch(() => {});
@@ -256,6 +254,23 @@ export class PageMachine implements PersistentStateMachine {
 
   #interruptFileUsers(): void {
     for (const { interrupt } of this.#fileUsers) interrupt();
+  }
+
+  #stagePages(command: Uint8Array, header: PartHeader): void {
+    const { files, onPagePatched } = this;
+    const hasMoreParts = header.pageCount === 0;
+    for (const patches of inSlices(patchesOf(command))) {
+      const pages = files.borrow(patches.map(({ number }) => number)).map((content, at) => {
+        const patch = patches[at]!;
+        // The listener keeps its arguments, so it needs copies.
+        const before = onPagePatched === null ? content : content.slice();
+        applyPatch(command, patch, content);
+        onPagePatched?.(before, content.slice());
+        return { checksum: patch.checksum, content };
+      });
+      files.journal.addBorrowed(pages, hasMoreParts);
+      patches.forEach(({ number }, at) => files.state.stagedPages.set(number, pages[at]!));
+    }
   }
 
   /** Makes the staged pages visible, and sets the size of the database. */

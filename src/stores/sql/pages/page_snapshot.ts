@@ -11,7 +11,8 @@ import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../core/state_machine/snapshot_f
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { setJournalMode } from "./database_header.ts";
 import { pageChecksum } from "./page_change.ts";
-import { type PageFiles, SLICE_PAGES } from "./page_files.ts";
+import type { PageFiles } from "./page_files.ts";
+import { SLICE_PAGES } from "./page_slices.ts";
 import { decodeHeader, encodeHeader, newState, STATE_HEADER_BYTES } from "./page_state.ts";
 
 /** A stored snapshot has this many pages in each chunk, so reading as many needs no copy. */
@@ -22,7 +23,7 @@ export function* snapshotChunks(files: PageFiles): Generator<Uint8Array, void> {
   try {
     yield encodeHeader(view);
     for (let first = 1; first <= view.pageCount; first += SLICE_PAGES) {
-      yield files.readRange(view, first, SLICE_PAGES);
+      yield files.readSlice(first, view);
     }
     for (const number of view.stagedPages.keys()) {
       const page = view.stagedPages.get(number)!;
@@ -55,9 +56,11 @@ export async function restorePageFiles(
   const source = new ByteSource(chunks);
   const { header, stagedCount } = decodeHeader(await source.read(STATE_HEADER_BYTES));
   const state = newState(header);
+  const { database } = files.syncs;
   let number = 1;
   for await (const pages of readPages(source, header.pageCount)) {
-    await files.write(number, [pages]);
+    database.write([pages], (number - 1) * PAGE_BYTES);
+    await database.throttle();
     for (let at = 0; at < pages.length; at += PAGE_BYTES, number += 1) {
       state.checksums[number] = pageChecksum(number, pages.subarray(at, at + PAGE_BYTES));
     }
@@ -69,7 +72,7 @@ export async function restorePageFiles(
     state.stagedPages.set(number, files.journal.add(pageChecksum(number, bytes), bytes));
   }
   if (!await source.isAtEnd()) throw sizeMismatchError();
-  await files.sync();
+  await database.sync();
   files.state = state;
 }
 

@@ -5,7 +5,8 @@ import { FileError, type Runtime } from "../../../base/runtime/runtime.ts";
 import { MachineFiles } from "../../../core/storage/directory/machine_files.ts";
 import type { Problem } from "../../../core/storage/inspection/problem.ts";
 import { PageAssertions } from "./page_assertions.ts";
-import { PageFiles, SLICE_PAGES } from "./page_files.ts";
+import { PageFiles } from "./page_files.ts";
+import { SLICE_PAGES } from "./page_slices.ts";
 import { decodeRecord } from "./page_state.ts";
 
 export async function verifyPageFiles({ files, clock }: Runtime, path: string): Promise<Problem[]> {
@@ -19,7 +20,7 @@ export async function verifyPageFiles({ files, clock }: Runtime, path: string): 
       const { state } = decodeRecord(record = await readRecord());
       pages = await PageFiles.open(context, new PageAssertions(), "read");
       pages.journal.adopt(state.dirtyPages);
-      for (; at <= state.pageCount; at += SLICE_PAGES) pages.readRange(state, at, SLICE_PAGES);
+      for (; at <= state.pageCount; at += SLICE_PAGES) pages.readSlice(at, state);
       break;
     } catch (error) {
       // A running node replaces the record before it overwrites a page. Continue with the new one.

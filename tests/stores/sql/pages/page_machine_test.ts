@@ -8,7 +8,7 @@ import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { PartEncoder, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
 import { PageMachine, wasApplied } from "../../../../src/stores/sql/pages/page_machine.ts";
-import { decodeRecord, newState } from "../../../../src/stores/sql/pages/page_state.ts";
+import { newState } from "../../../../src/stores/sql/pages/page_state.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { sliceOf } from "../../../kit/slice.ts";
@@ -163,21 +163,64 @@ describe("PageMachine", () => {
     assert.deepEqual([await slotCount(), await savedDigest()], [8192, expected]);
   });
 
-  it("saves early after 64 MiB of new journal pages", async () => {
-    const { host, machine, machine: { files: { journal, state } } } = await opened();
+  it("writes a large change in runs, and syncs the journal after every 8 MiB", async () => {
+    const { host, machine } = await opened();
+    const { file } = machine.files.journal;
+    const counts = { writes: 0, syncs: 0 };
     // Storing the pages on the simulated disk would only make the test slow.
-    journal.file.write = () => {};
-    const bytes = new Uint8Array(4096);
-    for (const savedMark of [null, 2, 2]) {
-      for (let count = 0; count < 40 * 256; count += 1) {
-        state.stagedPages.set(2 + state.stagedPages.size, journal.add(0, bytes));
-      }
-      host.mark += 1;
-      await host.run(machine.shrinkFile());
-      await host.advance(1_000);
-      const record = host.host.disk.content("data/record");
-      assert.equal(record ? decodeRecord(record).mark[0] : null, savedMark);
+    file.write = () => void (counts.writes += 1);
+    file.sync = (done) => (counts.syncs += 1, done(null));
+    for (let part = 0; part < 17; part += 1) {
+      write(machine, Array.from({ length: 256 }, (_, at) => 257 + 256 * part - at), 0, { part });
+      await host.advance(1);
     }
+    assert.deepEqual(counts, { writes: 17 * 4, syncs: 2 });
+  });
+
+  it("reports the failure of a background sync of the journal as damage", async () => {
+    const { host, machine } = await opened();
+    machine.files.syncs.journal.syncBytes = 4096;
+    host.host.disk.failWriteBack("data/journal", "EIO");
+    write(machine, [2], 1, {});
+    await host.advance(1_000);
+    assert.equal(host.damage.length, 1);
+    await assert.rejects(host.run(host.save()), (error) => error === host.damage[0]);
+  });
+
+  it("flushes in runs, continues during one sync, and ends with a new sync", async () => {
+    const { host, machine, machine: { files: { syncs: { database } } } } = await opened();
+    database.syncBytes = 64 * 4096;
+    write(machine, Array.from({ length: 256 }, (_, at) => 1 + at), 1, { pageCount: 256 });
+    const events: string[] = [];
+    const { file } = database;
+    const [writeRun, sync] = [file.write.bind(file), file.sync.bind(file)];
+    file.write = (pages, position) => (events.push("write"), writeRun(pages, position));
+    file.sync = (done) => {
+      events.push("(");
+      host.runtime.clock.setTimer(() => sync((error) => (events.push(")"), done(error))), 100);
+    };
+    await host.run(flush(machine));
+    assert.equal(events.join(" "), "write ( write ) write ( write ) ( )");
+  });
+
+  it("keeps the pages of a large change whose write to the journal has failed", async () => {
+    const [full, other] = [await opened(), await opened()];
+    full.host.host.disk.faults.capacityBytes = 0;
+    for (const { machine } of [full, other]) {
+      write(machine, [2, 3], 1, {});
+      write(machine, [4, 5], 2, { part: 1, pageCount: 5 });
+    }
+    assert.deepEqual(digestOf(full.machine), digestOf(other.machine));
+  });
+
+  it("detects a truncated file although its buffer still has the missing page", async () => {
+    const { host, machine, machine: { files } } = await opened();
+    write(machine, [2], 1, { pageCount: 2 });
+    await host.run(flush(machine));
+    files.borrow([1, 2]);
+    await host.run(files.syncs.database.file.truncate(4096));
+    assert.throws(() => files.borrow([1, 2]));
+    assert.equal(host.damage.length, 1);
   });
 
   it("saves a database of 4 GiB only once a minute", async () => {
