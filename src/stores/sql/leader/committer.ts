@@ -16,6 +16,7 @@ import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_chan
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { PendingReceipts } from "../pages/receipts.ts";
+import { type PartOutcome, PartWindow } from "../protocol/part_window.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { changeExceedsDisks } from "./service_advice.ts";
@@ -195,7 +196,7 @@ export class Committer {
     if (this.#files.state.version !== this.#committedVersion) throw new SupersededError();
   }
 
-  /** Proposes one part at a time, so that a large change does not delay heartbeats. */
+  /** Proposes a large change in parts, so that it does not delay heartbeats. */
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
     const changePages = framesBetween(this.#committedPosition, target);
@@ -204,6 +205,10 @@ export class Committer {
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
     const receipts = this.#parts.machine.areReceiptsOn ? this.#receipts.take() : null;
+    const window = new PartWindow<Uint8Array>(this.#parts.host.clock, {
+      attempt: (command) => this.#proposeEarly(command),
+      repeat: (command) => this.#propose(command),
+    });
     let part = 0;
     const pageCount = await this.#wal.read(this.#committedPosition, target, (pages) => {
       const oldPages = this.#files.borrow(pages.map(({ number }) => number));
@@ -216,8 +221,9 @@ export class Committer {
       }
       if (command === null) return undefined;
       this.#discardAbandonedReads();
-      return this.#propose(command);
+      return window.add(command);
     });
+    if (part > 0) await window.drain();
     if (this.needsWalSync) {
       this.needsWalSync = false;
       await this.#files.syncs.wal!.sync();
@@ -286,6 +292,19 @@ export class Committer {
     }
   }
 
+  /** Proposes a part once. The parts before it may still be in flight. */
+  async #proposeEarly(command: Uint8Array): Promise<PartOutcome> {
+    const { host } = this.#parts;
+    if (this.#isStopped) throw new SupersededError();
+    try {
+      return wasApplied(await host.propose(command)) ? "applied" : "void";
+    } catch (error) {
+      host.stopIfAssertion(error);
+      if (isBusyError(error)) return "failed";
+      throw error;
+    }
+  }
+
   async #propose(command: Uint8Array): Promise<void> {
     const { host } = this.#parts;
     for (let count = 0; !this.#isStopped; count += 1) {
@@ -293,12 +312,15 @@ export class Committer {
         if (wasApplied(await host.propose(command))) return;
         break;
       } catch (error) {
-        const code = error instanceof RaftError ? error.code : "";
-        const isBusy = code === "overloaded" || code === "transfer_under_way";
-        if (!isBusy || count === BUSY_RETRIES) throw error;
+        if (!isBusyError(error) || count === BUSY_RETRIES) throw error;
         await sleep(host.clock, RETRY_MS);
       }
     }
     throw new SupersededError();
   }
+}
+
+/** True if the node has rejected a proposal that it may accept a moment later. */
+function isBusyError(error: unknown): boolean {
+  return error instanceof RaftError && ["overloaded", "transfer_under_way"].includes(error.code);
 }

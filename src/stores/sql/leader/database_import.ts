@@ -4,7 +4,7 @@
  * the pages that differ.
  *
  * The id of the import and the number of its parts are replicated. Any leader can therefore continue
- * an import, and can recognize a repeated chunk.
+ * an import, and can recognize a repeated chunk. A client may send chunks early (part_window.ts).
  *
  * @module
  */
@@ -22,6 +22,7 @@ import { PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { SLICE_PAGES, sliceFrom, splitIntoPages } from "../pages/page_slices.ts";
+import { WINDOW_PARTS_MAX } from "../protocol/part_window.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { DISK_FULL, importExceedsDisks, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
@@ -64,13 +65,22 @@ const SPACE_RETRY_MS = 250;
 /** A failed snapshot is repeated after a minute. */
 const SPACE_WAIT_MS = 90_000;
 
+/** Limits how many pages of an import may differ from those of the database. */
+interface Allowance {
+  readonly importId: number;
+  readonly pagesMax: number;
+  /** The differing pages of each chunk that this leader has received, by the number of its part. */
+  readonly pagesByPart: number[];
+}
+
 export class DatabaseImport {
   /** Tests lower it. */
   chunkBytes: number = IMPORT_CHUNK_BYTES;
   readonly #parts: ServiceParts;
   readonly #restartSqlite: () => void;
-  /** How many pages of the latest import may differ from those of the database. */
-  #allowance: { readonly importId: number; readonly pages: number } | null = null;
+  #allowance: Allowance | null = null;
+  /** Settles after the last requested check of the free space. It never rejects. */
+  #spaceChecks: Promise<unknown> = Promise.resolve();
 
   constructor(parts: ServiceParts, restartSqlite: () => void) {
     this.#parts = parts;
@@ -127,13 +137,20 @@ export class DatabaseImport {
     const { host, machine } = this.#parts;
     const changeId = chunk.importId;
     // A deposed leader lacks the latest parts, and must not report the import as interrupted.
-    if (this.#stagedPartsOf(changeId) !== part) await host.readBarrier();
+    if (!this.#mayBeNext(chunk, part)) await host.readBarrier();
     const { version } = machine.files.state;
-    const failure = this.#stagedPartsOf(changeId) === part
+    const failure = this.#mayBeNext(chunk, part)
       ? await this.#stage(chunk, { changeId, version, part }, caller)
       : INTERRUPTED;
     const wasStagedEarlier = !isLastChunk(chunk) && this.#stagedPartsOf(changeId) > part;
     return failure === INTERRUPTED && wasStagedEarlier ? null : failure;
+  }
+
+  /** True if the missing parts before `part` may be in flight. If they are not, it becomes void. */
+  #mayBeNext(chunk: ImportChunk, part: number): boolean {
+    const stagedParts = this.#stagedPartsOf(chunk.importId);
+    const missingMax = isLastChunk(chunk) ? 0 : WINDOW_PARTS_MAX - 1;
+    return stagedParts > 0 && part >= stagedParts && part <= stagedParts + missingMax;
   }
 
   /** Returns 0 after any other change, because that change discards the staged parts. */
@@ -150,9 +167,11 @@ export class DatabaseImport {
     const { files } = this.#parts.machine;
     const { changeId, version, part } = position;
     const encoder = encodeDifferences(chunk, files);
-    const earlierPages = part === 0 ? 0 : files.state.stagedPages.size;
-    const isTooLarge = earlierPages + encoder.pagesAdded > this.#allowedPages(chunk);
-    const shortage = isTooLarge ? this.#noSpaceFor(chunk) : await this.#waitForSpace(chunk, caller);
+    const allowance = this.#allowanceFor(chunk);
+    allowance.pagesByPart[part] = encoder.pagesAdded;
+    const shortage = this.#pagesUpTo(part, allowance) > allowance.pagesMax
+      ? this.#noSpaceFor(chunk)
+      : await this.#waitForSpaceInTurn(chunk, caller);
     const header = { ...position, pageCount: isLastChunk(chunk) ? chunk.pageCount : 0 };
     const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
     // Only a lack of space discards the staged pages, because the client may repeat the chunk.
@@ -165,16 +184,24 @@ export class DatabaseImport {
   }
 
   /** The limit is measured once, because the import itself reduces it if servers share a disk. */
-  #allowedPages({ importId, pageCount }: ImportChunk): number {
+  #allowanceFor({ importId, pageCount }: ImportChunk): Allowance {
     if (this.#allowance?.importId !== importId) {
       const isEmpty = !hasSchema(this.#parts.machine.files.read(1));
       // A smaller file may use the space of the next snapshot, but only if all of its pages fit.
       // After a refusal, its parts in the log would leave no space for that snapshot.
       const fitsWhole = pageCount <= this.#parts.pagesMax(pageCount).change;
-      const pages = isEmpty || fitsWhole ? Infinity : this.#parts.pagesMax().change;
-      this.#allowance = { importId, pages };
+      const pagesMax = isEmpty || fitsWhole ? Infinity : this.#parts.pagesMax().change;
+      this.#allowance = { importId, pagesMax, pagesByPart: [] };
     }
-    return this.#allowance.pages;
+    return this.#allowance;
+  }
+
+  /** Counts the pages of `part` and of the parts before it, whether staged or in flight. */
+  #pagesUpTo(part: number, { pagesByPart }: Allowance): number {
+    if (part === 0) return pagesByPart[0]!;
+    const { stagedPages, stagedParts } = this.#parts.machine.files.state;
+    const inFlight = pagesByPart.slice(stagedParts, part + 1);
+    return inFlight.reduce((sum, pages) => sum + pages, stagedPages.size);
   }
 
   #noSpaceFor({ pageCount }: ImportChunk): SqlFailure {
@@ -182,15 +209,23 @@ export class DatabaseImport {
     return importExceedsDisks({ before, after: pageCount });
   }
 
+  /** The checks run one at a time, so that the chunks are proposed in their order of arrival. */
+  #waitForSpaceInTurn(chunk: ImportChunk, caller: ServiceCaller): Promise<SqlFailure | null> {
+    const endMs = this.#parts.host.clock.nowMs() + SPACE_WAIT_MS;
+    const check = this.#spaceChecks.then(() => this.#waitForSpace(chunk, caller, endMs));
+    this.#spaceChecks = check.catch(() => {});
+    return check;
+  }
+
   /** The database file grows only after the last part, so the import must leave space for that. */
   async #waitForSpace(
     { pageCount }: ImportChunk,
     { signal }: ServiceCaller,
+    endMs: number,
   ): Promise<SqlFailure | null> {
     const { machine } = this.#parts;
     const { state, context: { clock, files, dataPath } } = machine.files;
     const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
-    const endMs = clock.nowMs() + SPACE_WAIT_MS;
     for (;; await sleep(clock, SPACE_RETRY_MS)) {
       const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
       const failure = freeBytes < growthBytes ? CANNOT_GROW : null;

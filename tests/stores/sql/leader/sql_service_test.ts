@@ -634,7 +634,19 @@ describe("the SQL service's limits on space", () => {
       const result = await leader.addChunk(chunk, { name: "", may: "operate" });
       return typeof result === "object" ? result.code : result;
     };
-    return { host, node, machine, upload, sendPage, content };
+    /** Sends the first page of a file, and then all but the last one at once. Returns their codes. */
+    const sendEarly = async (fills: number[]) => {
+      const common = { importId: 8, pageCount: fills.length + 2, replaces: true };
+      const send = async (pages: Uint8Array, at: number) => {
+        const chunk = { ...common, firstPage: at + 1, pages };
+        const result = await target.addChunk(chunk, { name: "", may: "operate" });
+        return typeof result === "object" ? result.code : "ok";
+      };
+      await host.run(send(emptyDatabase(), 0));
+      const pages = fills.map((fill) => new Uint8Array(4096).fill(fill));
+      return await host.run(Promise.all(pages.map((page, at) => send(page, at + 1))));
+    };
+    return { host, node, machine, upload, sendPage, sendEarly, content };
   }
 
   it("counts only the pages of an import that differ, and discards a refused import", async () => {
@@ -644,6 +656,20 @@ describe("the SQL service's limits on space", () => {
     assert.equal(await upload([7, 7, 7, 4, 5]), "SQLITE_FULL");
     assert.deepEqual([content(), machine.files.state.stagedPages.size], [[1, 9, 3, 4, 5, 0], 0]);
     assert.deepEqual([await upload([1, 9]), content()], ["ok", [1, 9]]);
+  });
+
+  it("proposes early chunks in their order, although a later check of the disk ends first", async () => {
+    const { machine: { files: { context, state } }, sendEarly } = await importing();
+    let delayMs = 100;
+    context.files.freeBytes = () => sleep(context.clock, delayMs -= 10).then(() => 2 ** 30);
+    assert.deepEqual([await sendEarly([1, 2, 3]), state.stagedParts], [["ok", "ok", "ok"], 4]);
+  });
+
+  it("counts the chunks in flight against the pages that an import may change", async () => {
+    const { upload, sendEarly } = await importing();
+    await upload([1, 2, 3, 4, 5, 6]);
+    assert.deepEqual(await sendEarly([9, 2, 3, 9, 5]), Array(5).fill("ok"));
+    assert.equal((await sendEarly([9, 9, 9, 4, 5]))[2], "SQLITE_FULL");
   });
 
   it("lets a smaller file use the space of the next snapshot only if all of it fits", async () => {

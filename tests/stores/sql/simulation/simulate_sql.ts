@@ -67,10 +67,19 @@ interface Variant {
   readonly classOf?: (id: number) => typeof SqlWithKeys;
 }
 
+/** A change of this size has eleven parts, which fill the window of the committer. */
+const WINDOW_PAGES = 2_600;
+
+/** Changes of several parts are slow to simulate, so most runs use a small WAL instead. */
+function pagesMaxOf(seed: number): number {
+  if (seed % 20 === 2) return WINDOW_PAGES;
+  return seed % 4 === 0 ? 270 : 6;
+}
+
 export function simulateSql(seed: number): ReturnType<typeof simulate> {
-  // Changes of several entries are slow to simulate, so the other runs use a small WAL instead.
-  const variant = { pagesMax: seed % 4 === 0 ? 270 : 6, isPrompt: seed % 4 === 1 };
-  const options = { seed, durationMs: 12_000, clientCount: 4, witness: seed % 5 === 0 };
+  const variant = { pagesMax: pagesMaxOf(seed), isPrompt: seed % 4 === 1 };
+  const durationMs = variant.pagesMax === WINDOW_PAGES ? 6_000 : 12_000;
+  const options = { seed, durationMs, clientCount: 4, witness: seed % 5 === 0 };
   // Calls have no request ids. They rely on TCP to deliver each frame once and in order.
   const kinds = drawPlan(seed, options).faults.kinds.filter((kind) =>
     !frameFaultKinds.includes(kind)

@@ -1,7 +1,8 @@
 /**
  * Imports databases with the CLI's own upload, while nodes crash, replies are lost, and chunks and
  * proposals take effect late. A second importer and a writer interrupt the uploads. Every change on
- * every node must leave one whole file, and every reported outcome must be true.
+ * every node must leave one whole file, and every reported outcome must be true. A quarter of the
+ * runs import files of twelve chunks onto failing disks, so that several chunks are in flight.
  */
 import { getUint32, putUint32 } from "../../../../src/base/bytes.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
@@ -11,6 +12,7 @@ import {
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
 import { streamChunkCopies } from "../../../../src/core/state_machine/machine_reuse.ts";
+import type { PersistentContext } from "../../../../src/core/state_machine/persistent_state_machine.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import { createCallSender, deliverCall } from "../../../../src/server/sql/send_call.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
@@ -44,30 +46,48 @@ import {
 import type { FaultKind } from "../../../../src/tools/simulator/faults/fault_table.ts";
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { FailingDisk } from "./failing_disk.ts";
 import { LateEffects } from "./late_effects.ts";
 import { pipelineOf, StandIn } from "./stand_in.ts";
 
 const KINDS: readonly FaultKind[] = ["kill", "power_loss", "deposed_leader", "leadership_transfer"];
 const CHUNK_PAGES = IMPORT_CHUNK_BYTES / PAGE_BYTES;
-const PAGE_COUNT = 3 * CHUNK_PAGES + 3;
+
+interface Variant {
+  readonly pageCount: number;
+  /** Divides the rate of lost replies and of other clients, so that a large import can finish. */
+  readonly calmness: number;
+  readonly hasFailingDisks: boolean;
+}
+
+const SMALL: Variant = { pageCount: 3 * CHUNK_PAGES + 3, calmness: 1, hasFailingDisks: false };
+const LARGE: Variant = { pageCount: 11 * CHUNK_PAGES + 3, calmness: 4, hasFailingDisks: true };
+
 /** One page in each half of a chunk holds the number of its file. The writer changes none of them. */
-const MARKED_PAGES = Array.from({ length: 7 }, (_, half) => 3 + half * CHUNK_PAGES / 2);
+function markedPagesOf(pageCount: number): number[] {
+  const length = Math.ceil(pageCount / (CHUNK_PAGES / 2));
+  return Array.from({ length }, (_, half) => 3 + half * CHUNK_PAGES / 2);
+}
 
 export function simulateSqlImport(seed: number): ReturnType<typeof simulate> {
   const options = { seed, nodeCount: 3, witness: seed % 5 === 0, durationMs: 20_000, kinds: KINDS };
-  return simulate(options, { drain, subject: importSubject });
+  const variant = seed % 4 === 3 ? LARGE : SMALL;
+  return simulate(options, { drain, subject: (found) => importSubject(variant, found) });
 }
 
-function importSubject(found: (error: unknown) => void): SimulationSubject {
+function importSubject(variant: Variant, found: (error: unknown) => void): SimulationSubject {
   let context: SubjectContext;
-  const checker = new ImportChecker(found);
+  const checker = new ImportChecker(markedPagesOf(variant.pageCount), found);
   return {
     olderChance: 0,
     begin: (given) => void (context = given),
-    hire: (options) => new Importers(options, checker, context),
+    hire: (options) => new Importers(options, checker, context, variant),
     createMachine: (id) => {
-      const runtime = context.cluster.nodes[id - 1]!.machine.runtime!;
-      const late = new LateEffects(() => runtime.random.uint32() % 12 === 0 && !context.isCalm());
+      const node = context.cluster.nodes[id - 1]!;
+      const runtime = node.machine.runtime!;
+      const strikes = () => runtime.random.uint32() % (12 * variant.calmness) === 0;
+      const late = new LateEffects(() => strikes() && !context.isCalm());
+      if (variant.hasFailingDisks) new FailingDisk(node, context).failRandomly();
       return new class extends SqlWithKeys {
         // Otherwise no import would be large enough to postpone a snapshot.
         override pendingChangeBytesMin = id % 2 === 0 ? IMPORT_CHUNK_BYTES : Infinity;
@@ -76,6 +96,12 @@ function importSubject(found: (error: unknown) => void): SimulationSubject {
           const header = decodePartHeader(command);
           if (header !== null && wasApplied(result)) checker.applied(header, this.files);
           return result;
+        }
+        override async openFiles(files: PersistentContext) {
+          const mark = await super.openFiles(files);
+          // Otherwise these files would hardly start a sync of the journal.
+          if (variant.hasFailingDisks) this.files.syncs.journal.syncBytes = IMPORT_CHUNK_BYTES;
+          return mark;
         }
         override [START_SERVICE](host: LeaderHost) {
           return super[START_SERVICE]({ ...host, propose: late.delayProposals(host) });
@@ -92,14 +118,14 @@ class ImportChecker {
   /** By the id of the change: the version that it replaces, and the number of its applied parts. */
   readonly #changes = new Map<number, { version: number; parts: number }>();
 
-  constructor(readonly found: (error: unknown) => void) {}
+  constructor(readonly markedPages: number[], readonly found: (error: unknown) => void) {}
 
   applied({ changeId, version, part, pageCount }: PartHeader, files: PageFiles): void {
     const change = this.#changes.get(changeId) ?? { version, parts: 0 };
     this.#changes.set(changeId, { version, parts: Math.max(change.parts, part + 1) });
     if (change.version !== version) this.#violate("an import has continued after another write");
     if (pageCount === 0) return;
-    const marks = MARKED_PAGES.map((number) => getUint32(files.read(number), 0));
+    const marks = this.markedPages.map((number) => getUint32(files.read(number), 0));
     if (new Set(marks).size > 1) this.#violate(`the database mixes the files ${marks}`);
     this.#importedFiles.add(marks[0]!);
   }
@@ -134,13 +160,15 @@ class Importers implements Workload {
     readonly options: WorkloadOptions,
     readonly checker: ImportChecker,
     readonly context: SubjectContext,
+    readonly variant: Variant,
   ) {
+    const { calmness } = variant;
     this.#prober = spawnWorker("prober", options);
     Promise.all([
-      this.#repeat("importer", 500, (worker) => this.#import(worker)),
-      this.#repeat("second-importer", 3_000, (worker) => this.#import(worker)),
-      this.#repeat("half-chunks", 10_000, (worker) => this.#importInHalfChunks(worker)),
-      this.#repeat("writer", 5_000, write),
+      this.#repeat("importer", 500 * calmness, (worker) => this.#import(worker)),
+      this.#repeat("second-importer", 3_000 * calmness, (worker) => this.#import(worker)),
+      this.#repeat("half-chunks", 10_000 * calmness, (worker) => this.#importInHalfChunks(worker)),
+      this.#repeat("writer", 5_000 * calmness, write),
     ]).catch(options.found);
   }
 
@@ -178,10 +206,11 @@ class Importers implements Workload {
 
   async #import(worker: Worker): Promise<void> {
     const file = ++this.calledCount;
+    const { pageCount } = this.variant;
     try {
-      await uploadDatabase(new ByteSource(streamChunkCopies([bytesOf(file)])), {
+      await uploadDatabase(new ByteSource(streamChunkCopies([bytesOf(file, pageCount)])), {
         runtime: worker.runtime,
-        pageCount: PAGE_COUNT,
+        pageCount,
         replaces: true,
         send: (call) => this.#sendUnreliably(worker, call),
         progress: () => {},
@@ -198,7 +227,7 @@ class Importers implements Workload {
 
   async #sendUnreliably(worker: Worker, call: Uint8Array): Promise<Uint8Array> {
     const { prng, runtime: { clock } } = worker;
-    if (prng.chance(0.2) && !this.context.isCalm()) {
+    if (prng.chance(0.2 / this.variant.calmness) && !this.context.isCalm()) {
       // The chunk arrives before its repetition, at the same time, or later.
       const delayMs = prng.pick([0, 0, 500, 1_500]);
       sleep(clock, delayMs).then(() => send(worker, call)).catch(this.options.found);
@@ -213,12 +242,9 @@ class Importers implements Workload {
 
   /** The page numbers of this client's chunks do not determine the numbers of its parts. */
   async #importInHalfChunks(worker: Worker): Promise<void> {
-    const bytes = bytesOf(++this.calledCount);
-    const upload = {
-      importId: worker.runtime.random.uint32(),
-      pageCount: PAGE_COUNT,
-      replaces: true,
-    };
+    const { pageCount } = this.variant;
+    const bytes = bytesOf(++this.calledCount, pageCount);
+    const upload = { importId: worker.runtime.random.uint32(), pageCount, replaces: true };
     for (let at = 0; at < bytes.length; at += IMPORT_CHUNK_BYTES / 2) {
       const pages = bytes.subarray(at, at + IMPORT_CHUNK_BYTES / 2);
       // The client ignores failures, so each later chunk tests the leader too.
@@ -227,10 +253,10 @@ class Importers implements Workload {
   }
 }
 
-function bytesOf(file: number): Uint8Array {
-  const bytes = new Uint8Array(PAGE_COUNT * PAGE_BYTES);
+function bytesOf(file: number, pageCount: number): Uint8Array {
+  const bytes = new Uint8Array(pageCount * PAGE_BYTES);
   bytes.set(emptyDatabase());
-  for (const number of MARKED_PAGES) putUint32(bytes, (number - 1) * PAGE_BYTES, file);
+  for (const number of markedPagesOf(pageCount)) putUint32(bytes, (number - 1) * PAGE_BYTES, file);
   return bytes;
 }
 

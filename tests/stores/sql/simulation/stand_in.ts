@@ -143,8 +143,10 @@ class Database {
 
   content(): Content {
     const [stamp, length, ...numbers] = new Uint32Array(this.page(2).buffer);
-    const isTorn = this.pageCount > 2 &&
-      [3, this.pageCount].some((number) => getUint32(this.page(number), 0) !== stamp);
+    // Each part of a large change has one of these pages.
+    const samples = this.pageCount > 2 ? [this.pageCount] : [];
+    for (let number = 3; number < this.pageCount; number += 256) samples.push(number);
+    const isTorn = samples.some((number) => getUint32(this.page(number), 0) !== stamp);
     return { list: numbers.slice(0, length), isTorn };
   }
 

@@ -7,6 +7,7 @@
 import { sleep } from "../../../../base/runtime/next_turn.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { ByteSource } from "../../../../core/state_machine/byte_source.ts";
+import { type PartOutcome, PartWindow } from "../../../../stores/sql/protocol/part_window.ts";
 import {
   encodeImport,
   type ImportChunk,
@@ -44,14 +45,39 @@ export async function uploadDatabase(source: ByteSource, upload: Upload): Promis
   // The id is new for each upload, so that no upload continues the file of another.
   const importId = runtime.random.uint32();
   const bytes = pageCount * PAGE_BYTES;
+  const window = new PartWindow<ImportChunk>(runtime.clock, {
+    attempt: (chunk) => sendChunkEarly(chunk, upload),
+    repeat: (chunk) => sendChunk(chunk, upload),
+  });
   for (let offset = 0; offset < bytes; offset += IMPORT_CHUNK_BYTES) {
     const pages = await source.read(Math.min(IMPORT_CHUNK_BYTES, bytes - offset));
     const firstPage = 1 + offset / PAGE_BYTES;
     const chunk = { importId, firstPage, pageCount, replaces, pages };
-    if (isLastChunk(chunk)) await upload.sourceSynced;
-    await sendChunk(chunk, upload);
+    if (isLastChunk(chunk)) {
+      await window.drain();
+      await upload.sourceSynced;
+    }
+    const goesAlone = firstPage === 1 || isLastChunk(chunk);
+    await (goesAlone ? sendChunk(chunk, upload) : window.add(chunk));
     progress(offset + pages.length, bytes);
   }
+}
+
+/** Sends a chunk once. The chunks before it may still be in flight. */
+async function sendChunkEarly(chunk: ImportChunk, { send }: Upload): Promise<PartOutcome> {
+  try {
+    await send(encodeImport(chunk));
+    return "applied";
+  } catch (error) {
+    if (hasSqlCode(error, "STREAM_EXPIRED")) return "void";
+    if (isTransient(error)) return "failed";
+    // After a lack of space, the leader has discarded the import, and a repetition would hide why.
+    throw error;
+  }
+}
+
+function isTransient(error: unknown): boolean {
+  return hasSqlCode(error, "OUTCOME_UNKNOWN") || hasSqlCode(error, "UNAVAILABLE");
 }
 
 async function sendChunk(chunk: ImportChunk, { runtime: { clock }, send }: Upload): Promise<void> {
@@ -68,7 +94,7 @@ async function sendChunk(chunk: ImportChunk, { runtime: { clock }, send }: Uploa
       if (isReplyLost && isLastChunk(chunk)) throw unknownOutcome(error);
       // A repetition would begin a new import, which could erase another client's write.
       const isFirst = chunk.firstPage === 1;
-      const mayRepeat = !isFirst && (isReplyLost || hasSqlCode(error, "UNAVAILABLE"));
+      const mayRepeat = !isFirst && isTransient(error);
       endMs ??= clock.nowMs() + RETRY_MS_MAX;
       if (!mayRepeat || clock.nowMs() >= endMs) throw isReplyLost ? sqlFailure(REPLY_LOST) : error;
     }

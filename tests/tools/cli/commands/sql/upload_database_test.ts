@@ -4,7 +4,7 @@ import { sleep } from "../../../../../src/base/runtime/next_turn.ts";
 import { ByteSource } from "../../../../../src/core/state_machine/byte_source.ts";
 import { streamChunkCopies } from "../../../../../src/core/state_machine/machine_reuse.ts";
 import { decodeImport } from "../../../../../src/stores/sql/protocol/sql_call.ts";
-import { sqlFailure } from "../../../../../src/tools/cli/commands/sql/sql_failure.ts";
+import { hasSqlCode, sqlFailure } from "../../../../../src/tools/cli/commands/sql/sql_failure.ts";
 import { uploadDatabase } from "../../../../../src/tools/cli/commands/sql/upload_database.ts";
 import { PageHost } from "../../../../stores/sql/pages/page_host.ts";
 
@@ -19,6 +19,7 @@ describe("the upload of a database", () => {
       ["middle", "OUTCOME_UNKNOWN", 119_000, "yes"],
       ["middle", "OUTCOME_UNKNOWN", 121_000, "no"],
       ["middle", "STREAM_EXPIRED", 1, "no"],
+      ["middle", "SQLITE_FULL", 1, "no"],
       ["last", "UNAVAILABLE", 1, "yes"],
       ["last", "OUTCOME_UNKNOWN", 1, "unknown"],
     ] as const
@@ -37,6 +38,44 @@ describe("the upload of a database", () => {
       assert.equal(await host.run(outcome), applied);
     });
   }
+
+  /** Uploads 12 chunks. `fault` returns the code with which a chunk fails, by its part number. */
+  async function uploadWith(fault: (part: number, inFlight: number) => string | null) {
+    const host = new PageHost();
+    const { runtime } = host;
+    const inFlightCounts: number[] = [];
+    let inFlight = 0;
+    const send = async (call: Uint8Array) => {
+      inFlightCounts.push(++inFlight);
+      const code = fault((decodeImport(call)!.firstPage - 1) / 256, inFlight);
+      await sleep(runtime.clock, 20);
+      inFlight -= 1;
+      if (code !== null) throw sqlFailure({ code, message: "" });
+      return new Uint8Array();
+    };
+    const pageCount = 12 * 256;
+    const source = new ByteSource(streamChunkCopies([new Uint8Array(pageCount * 4096)]));
+    const upload = { runtime, send, pageCount, replaces: true, progress: () => {} };
+    const failure = await host.run(uploadDatabase(source, upload).catch((error) => error));
+    return { failure, inFlightCounts };
+  }
+
+  it("sends one chunk at a time after a leader has refused an early one", async () => {
+    const { failure, inFlightCounts } = await uploadWith((_, inFlight) =>
+      inFlight > 1 ? "STREAM_EXPIRED" : null
+    );
+    assert.equal(failure, undefined);
+    assert.deepEqual(inFlightCounts.slice(-8), Array(8).fill(1));
+    assert.ok(inFlightCounts.includes(2));
+  });
+
+  it("reports a lack of space for an early chunk, whatever happened to those around it", async () => {
+    const codes: Record<number, string> = { 4: "UNAVAILABLE", 5: "SQLITE_FULL" };
+    const { failure } = await uploadWith((part) =>
+      codes[part] ?? (part > 5 ? "STREAM_EXPIRED" : null)
+    );
+    assert.ok(hasSqlCode(failure, "SQLITE_FULL"));
+  });
 
   it("sends every chunk but the last during the sync of its source, and stops if that fails", async () => {
     const host = new PageHost();
