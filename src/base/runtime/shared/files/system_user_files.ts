@@ -13,6 +13,8 @@ import { fileError, withFileError } from "../system_error.ts";
 import { checkPathResolvable } from "../working_directory.ts";
 
 const READ_BYTES = 64 * 1024;
+/** Each read switches between threads, so the reads of a large file grow to this size. */
+const LARGE_READ_BYTES = 1024 * 1024;
 
 export function openToAppend(path: string): number {
   checkPathResolvable(path);
@@ -44,13 +46,17 @@ export class SystemUserFiles implements UserFiles {
   async *chunks(path: string): AsyncIterable<Uint8Array> {
     const file = await withFileError({ verb: "open", path }, () => fs.promises.open(path, "r"));
     try {
-      for (;;) {
-        const bytes = new Uint8Array(READ_BYTES);
+      // A pipe returns little at a time, so most of a large buffer would be wasted.
+      const isPipe = await this.isStream(path);
+      for (let totalBytes = 0;;) {
+        const isLarge = totalBytes >= LARGE_READ_BYTES && !isPipe;
+        const bytes = new Uint8Array(isLarge ? LARGE_READ_BYTES : READ_BYTES);
         const { bytesRead } = await withFileError(
           { verb: "read", path },
-          () => file.read(bytes, 0, READ_BYTES, null),
+          () => file.read(bytes, 0, bytes.length, null),
         );
         if (bytesRead === 0) return;
+        totalBytes += bytesRead;
         yield bytes.subarray(0, bytesRead);
       }
     } finally {

@@ -112,25 +112,44 @@ async function copyInput(
   });
 }
 
-/** Creates the result in `directory`. The caller must sync `copies` before it trusts the result. */
+/**
+ * Copies the user's file into `directory`, and turns the copy into a verified database. The caller
+ * must sync `copies` before it trusts the result.
+ */
 export async function prepareImport(
   context: CommandContext,
   source: ImportSource,
 ): Promise<PreparedImport> {
   const { file, directory, extensions, copies } = source;
-  const { files } = await context.runtime();
-  const [input, converted] = [`${directory}/input`, `${directory}/converted`];
+  const input = `${directory}/input`;
   await copyInput(context, source, input);
   const header = await readHeader(context, input);
   const isPiped = file === "-" || await context.host.files.isStream(file);
   if (isPiped && header?.usesWal) context.warn(PIPED_WAL_WARNING);
-  const copy = header !== null ? input : `${directory}/built`;
-  let newTables: string[] | null = null;
-  if (copy !== input) {
-    await copies.create(copy);
-    newTables = await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
-      .catch((error) => Promise.reject(importError(file, error, scriptFix(error))));
+  const isScript = header === null;
+  if (!isScript) {
+    const checked = await checkDatabase(context, source, { copy: input, fix: DATABASE_FIX });
+    return { ...checked, newTables: null };
   }
+  const built = `${directory}/built`;
+  await copies.create(built);
+  const newTables = await buildDatabase(context.host.files.chunks(input), {
+    path: built,
+    extensions,
+  })
+    .catch((error) => Promise.reject(importError(file, error, scriptFix(error))));
+  const checked = await checkDatabase(context, source, { copy: built, fix: SCRIPT_FIX });
+  return { ...checked, newTables };
+}
+
+/** Verifies the database `copy`, and converts it if necessary. `fix` is the advice for a failure. */
+async function checkDatabase(
+  context: CommandContext,
+  { file, directory, extensions, copies }: ImportSource,
+  { copy, fix }: { readonly copy: string; readonly fix: readonly string[] },
+): Promise<Pick<PreparedImport, "path" | "pageCount">> {
+  const { files } = await context.runtime();
+  const converted = `${directory}/converted`;
   const database = openNative(copy, extensions, { enableForeignKeyConstraints: false });
   const pragma = (text: string) => prepareNative(database, `PRAGMA ${text}`).all()[0]?.[0];
   try {
@@ -146,6 +165,8 @@ export async function prepareImport(
     const hasConverted = convertVectorIndexes(database);
     // The check looks up each row in each index, and the default cache holds no large index.
     pragma(`cache_size = -${CHECK_CACHE_KIB}`);
+    // A mapping saves a system call for each lookup. SQLite maps at most the first 2 GiB.
+    pragma(`mmap_size = ${pageCount * pageBytes}`);
     const verdict = String(pragma("integrity_check(1)"));
     if (verdict !== "ok") {
       const problem = withFailedCheck(database, verdict.split("\n").at(-1)!);
@@ -153,14 +174,14 @@ export async function prepareImport(
     }
     warnAboutFunctions(context, findMissingFunctions(copy, extensions));
     // The dropped shadow tables of a vector index leave free pages, often most of the file.
-    if (pageBytes === PAGE_BYTES && !hasConverted) return { path: copy, pageCount, newTables };
+    if (pageBytes === PAGE_BYTES && !hasConverted) return { path: copy, pageCount };
     pragma(`page_size = ${PAGE_BYTES}`);
     await copies.create(converted);
     // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
     prepareNative(database, "VACUUM INTO ?").run(converted);
-    return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES, newTables };
+    return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES };
   } catch (error) {
-    throw importError(file, error as Error, copy === input ? DATABASE_FIX : SCRIPT_FIX);
+    throw importError(file, error as Error, fix);
   } finally {
     database.close();
   }
