@@ -148,6 +148,8 @@ export class SnapshotTaker {
    * block the retry. This field is therefore cleared only after the full reserve fits again.
    */
   #shrink: { readonly targetBytes: number; readonly appliedBytesAtStart: number } | null = null;
+  /** The last value of `appliedBytes` at which no large change was pending. */
+  #appliedBytesBeforeChange = 0;
   #isReclaiming = false;
   #notBeforeMs = -Infinity;
   #spaceRecheckTimer: TimerHandle | null = null;
@@ -221,6 +223,7 @@ export class SnapshotTaker {
     if (this.#options.gate.store.database !== null) {
       this.#peakStateBytes = Math.max(this.#peakStateBytes, this.#nextSnapshotBytes);
       this.#noteShrink();
+      if (this.#pendingChangeBytes === 0) this.#appliedBytesBeforeChange = position.appliedBytes;
     }
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
@@ -413,7 +416,7 @@ export class SnapshotTaker {
    * stays pending, so the wait ends when the rest of the log has twice the usual length.
    */
   #awaitsLargeChange({ index, appliedBytes }: AppliedPosition): boolean {
-    const changeBytes = this.#options.gate.store.database?.pendingChangeBytes ?? 0;
+    const changeBytes = this.#pendingChangeBytes;
     if (changeBytes === 0) return false;
     const entries = index - this.#lastBaseline.index;
     const otherBytes = appliedBytes - this.#lastBaseline.appliedBytes - changeBytes;
@@ -432,6 +435,10 @@ export class SnapshotTaker {
   #hasShrunkFrom(bytes: number): boolean {
     return this.#options.gate.store.database !== null &&
       bytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
+  }
+
+  get #pendingChangeBytes(): number {
+    return this.#options.gate.store.database?.pendingChangeBytes ?? 0;
   }
 
   get #shrinkTargetBytes(): number | null {
@@ -554,7 +561,8 @@ export class SnapshotTaker {
     }
     // A snapshot contains the parts of an incomplete change, so it does not free their space.
     const shrink = this.#shrinkTargetBytes === null ? null : this.#shrink;
-    const freedUpTo = shrink?.appliedBytesAtStart ?? appliedBytes;
+    const freedUpTo = shrink?.appliedBytesAtStart ??
+      Math.max(this.#appliedBytesBeforeChange, appliedBytes - this.#pendingChangeBytes);
     const grownBytes = freedUpTo - this.#lastBaseline.appliedBytes;
     if (grownBytes < Math.max(SPACE_CHECK_BYTES, latestBytes / 4)) return false;
     return freeBytes === null || freeBytes >= this.#nextSnapshotBytes;

@@ -629,6 +629,21 @@ describe("a large pending change of a database", () => {
     assert.deepEqual(world.indexes, [11]);
   });
 
+  it("allows a snapshot for low space only if that frees other parts of the log", async () => {
+    const { world, database, apply } = await postponed();
+    world.store.totalBytes = 300 * MIB;
+    void world.taker.trigger();
+    await world.complete();
+    database.pendingChangeBytes = 0;
+    await apply(11, 310);
+    world.store.free = 400 * MIB;
+    database.pendingChangeBytes = 200 * MIB;
+    await apply(12, 510);
+    assert.deepEqual(world.indexes, [10]);
+    await apply(13, 580);
+    assert.deepEqual(world.indexes, [10, 13]);
+  });
+
   it("stops postponing at twice the usual log, if it is abandoned or never flushed", async () => {
     const bytes = await postponed();
     await bytes.apply(11, 300 + 2 * 256 - 1);
