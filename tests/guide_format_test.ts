@@ -29,6 +29,23 @@ describe("parseGuide", () => {
     assert.deepEqual(found, [["", "keys", 1], ["next", "keys", 1], ["", "sql", 2]]);
   });
 
+  it("rejects a visible raft wait without its own timeout", () => {
+    const pages = [
+      block("console", "$ raft wait leader\n1 10.0.0.1:7238"),
+      block("sh", "for id in 1 2; do restart $id && raft wait healthy || break; done"),
+      block("sh", "raft wait leader && raft wait healthy --timeout 1m"),
+      `<!-- test: skip needs root -->\n${block("sh", "raft wait leader # -t 1m")}`,
+      `<!-- test: file a.sh -->\n${block("sh", "raft wait leader")}`,
+    ];
+    for (const page of pages) assert.throws(() => parseGuide(page), /--timeout/, page);
+  });
+
+  it("accepts a raft wait that has a timeout or is hidden", () => {
+    const page = block("sh", "raft wait leader -q -t 1m\nraft wait healthy \\\n  --timeout 10m") +
+      "<!-- test: run $ raft wait leader -->\n";
+    assert.equal(parseGuide(page)[0]!.steps.length, 2);
+  });
+
   it("rejects an unknown store", () => {
     assert.throws(() => parseGuide(`<!-- test: only sqlite -->\n${block("sh", "a")}`));
   });

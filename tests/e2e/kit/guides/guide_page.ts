@@ -24,6 +24,8 @@
  * | `package` | The scenario's programs can import the installed npm package. |
  * | `install NAME@VERSION…` | They can also import these packages from the npm registry. |
  *
+ * A `raft wait` in a visible command must set a timeout, also in a block that is not run.
+ *
  * Hidden commands can use the scripts in `bin/`, such as `start_cluster` and `greeting`, which adapt
  * to the store.
  *
@@ -66,6 +68,7 @@ export interface Scenario {
 
 const ELEMENT = /^ *<!-- test: (\w+) ?([^]*?) ?-->$|^( *)```(\w*)[^\n]*\n([^]*?)^\3```$/gm;
 const BLOCK_DIRECTIVES: readonly string[] = ["on", "file", "skip", "optional"];
+const SHELL_LANGUAGES: readonly string[] = ["sh", "bash", "shell"];
 const PROMPT = /^(node\d)?\$ /;
 
 /** The number of lines in the command that starts at `lines[0]`, with continuations and input. */
@@ -90,6 +93,18 @@ function parseConsole(block: string): CommandStep[] {
   return steps;
 }
 
+/**
+ * Throws if a code block has a `raft wait` without a timeout. The default of 5 s is too short for a
+ * real cluster. Running the command would not show this, because the machines set `RAFT_TIMEOUT`.
+ */
+function requireWaitTimeouts(block: string): void {
+  const joined = block.replaceAll("\\\n", " ");
+  for (const [command] of joined.matchAll(/\braft wait [^\n;&|#)]*/g)) {
+    if (/ (?:--timeout|-t)[ =]/.test(command)) continue;
+    throw new Error(`Expected --timeout in: ${command}`);
+  }
+}
+
 interface Directive {
   readonly name: string;
   readonly words: readonly string[];
@@ -109,7 +124,7 @@ function stepsOfBlock(
     return parseConsole(text).map((step) => ({ ...step, optionalLine: directive.words.join(" ") }));
   }
   if (language === "console") return parseConsole(text);
-  if (!["sh", "bash", "shell"].includes(language)) return [];
+  if (!SHELL_LANGUAGES.includes(language)) return [];
   return (directive?.words ?? [WORKSTATION])
     .map((machine) => ({ kind: "command", machine, command: text.trimEnd(), output: null }));
 }
@@ -133,6 +148,7 @@ function parseForStore(page: string, store: string): Scenario[] {
     };
     if (name === undefined) {
       const text = body.replace(new RegExp(`^${indent}`, "gm"), "");
+      if (language === "console" || SHELL_LANGUAGES.includes(language)) requireWaitTimeouts(text);
       add(stepsOfBlock({ language, text }, pending));
       pending = null;
     } else if (BLOCK_DIRECTIVES.includes(name) && words.length > 0) pending = { name, words };
