@@ -8,6 +8,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
+import { copyOps } from "./copy_ops.ts";
 import { packFolder } from "./pack_folder.ts";
 import type { Release, Target } from "./release.ts";
 
@@ -22,7 +23,10 @@ function zipFiles(release: Release, folder: string, files: readonly string[]): v
   release.run(["zip", "-q", "-X", "-D", archive, ...paths], { cwd: join(folder, "..") });
 }
 
-/** The archive contains the executable, the licences, the example script and, on Linux, the unit. */
+/**
+ * Builds the archive for a platform. It contains the executable, the licences, the example script
+ * and `ops/`. A Linux archive also has the systemd unit next to the executable.
+ */
 export function makeArchive(release: Release, target: Target): void {
   const folder = join(release.scratch, `raft-${release.version}-${target}`);
   mkdirSync(folder);
@@ -36,12 +40,13 @@ export function makeArchive(release: Release, target: Target): void {
     join(folder, "cluster.sh"),
     readFileSync(join(release.root, "examples/cluster.sh")),
   );
+  const opsFiles = copyOps(release, folder);
   if (target.startsWith("linux")) {
     const unit = readFileSync(join(release.root, "ops/raft.service"));
     writeFileSync(join(folder, "raft.service"), unit);
   }
   if (target.startsWith("windows")) {
-    zipFiles(release, folder, ["LICENSE", "LICENSES.txt", "cluster.sh", program]);
+    zipFiles(release, folder, ["LICENSE", "LICENSES.txt", "cluster.sh", ...opsFiles, program]);
   } else {
     const archive = join(release.folder, `${basename(folder)}.tar.gz`);
     packFolder(folder, { archive, epochSeconds: release.epochSeconds });

@@ -1,6 +1,7 @@
 /** Builds the Debian packages: the executable, and the files to run a node as a service. */
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { copyOps } from "./copy_ops.ts";
 import type { Release, Target } from "./release.ts";
 
 const architectures = { "linux-x64": "amd64", "linux-arm64": "arm64" } as const;
@@ -74,6 +75,8 @@ function makePackage(release: Release, target: keyof typeof architectures & Targ
   };
   for (const [path, text] of Object.entries(filesOf(release, maintainer))) write(path, text);
   write("usr/share/doc/raft/LICENSES.txt", release.licenses(target));
+  // The manual has a copy for its links, but minimal systems do not install /usr/share/doc.
+  copyOps(release, join(folder, "usr/share/raft"));
   const zipped = ["man/man1/raft.1", "doc/raft/changelog"];
   release.run(["gzip", "-9n", ...zipped.map((path) => join(folder, "usr/share", path))]);
   // The file can hold tokens and S3 credentials. postinst assigns it to the group `raft`.

@@ -52,6 +52,8 @@ describe("The Debian packages", () => {
       assert.match(list, /-rwxr-xr-x root\/root .* \.\/usr\/bin\/raft\n/);
       assert.match(list, /-rw-r--r-- root\/root .* \.\/usr\/lib\/systemd\/system\/raft\.service\n/);
       assert.match(list, /-rw-r----- root\/root .* \.\/etc\/raft\/raft\.env\n/);
+      assert.match(list, /-rwxr-xr-x root\/root .* \.\/usr\/share\/raft\/ops\/rolling\.sh\n/);
+      assert.match(list, /-rw-r--r-- root\/root .* \.\/usr\/share\/raft\/ops\/raft_alerts\.yml\n/);
     } finally {
       rmSync(directory, { recursive: true });
     }

@@ -41,6 +41,16 @@ function openRepository() {
   return { root, git, write, commit, [Symbol.dispose]: close };
 }
 
+/** Commits a folder `ops` with a unit, an executable script and a subfolder. */
+function commitOps({ root, write, commit }: ReturnType<typeof openRepository>): void {
+  mkdirSync(join(root, "ops/kubernetes"), { recursive: true });
+  write("ops/raft.service", "unit");
+  write("ops/kubernetes/raft.yaml", "manifest");
+  write("ops/rolling.sh", "script");
+  chmodSync(join(root, "ops/rolling.sh"), 0o755);
+  commit();
+}
+
 describe("A release", () => {
   const needsGit = { skip: needsTool("git") };
   it("is refused for uncommitted files, a missing changelog entry or a wrong tag", needsGit, () => {
@@ -91,7 +101,8 @@ describe("A release", () => {
       write("raft.exe", "program");
       mkdirSync(join(root, "examples"));
       write("examples/cluster.sh", "script");
-      chmodSync(join(root, "LICENSE"), mode);
+      commitOps(repository);
+      for (const path of ["LICENSE", "ops/raft.service"]) chmodSync(join(root, path), mode);
       const release = new Release(root, { folder: root, scratch: root });
       release.binary = () => join(root, "raft.exe");
       release.licenses = () => "MIT";
@@ -100,20 +111,29 @@ describe("A release", () => {
     });
     assert.deepEqual(first, second);
     assert.ok(first!.includes("raft-1.2.0-windows-x64/cluster.sh"));
+    assert.ok(first!.includes("raft-1.2.0-windows-x64/ops/kubernetes/raft.yaml"));
   });
 
-  it("has the systemd unit in a Linux archive", { skip: needsLinux("git") }, () => {
+  it("has the systemd unit and ops/ in a Linux archive", { skip: needsLinux("git") }, () => {
     using repository = openRepository();
     const { root, write } = repository;
-    for (const folder of ["examples", "ops"]) mkdirSync(join(root, folder));
+    mkdirSync(join(root, "examples"));
     for (const path of ["LICENSE", "raft", "examples/cluster.sh"]) write(path, "other");
-    write("ops/raft.service", "unit");
+    commitOps(repository);
+    write("ops/untracked.txt", "other");
     const release = new Release(root, { folder: root, scratch: root });
     release.binary = () => join(root, "raft");
     release.licenses = () => "MIT";
     makeArchive(release, "linux-x64");
     const args = ["-xzOf", "raft-1.2.0-linux-x64.tar.gz", "raft-1.2.0-linux-x64/raft.service"];
     assert.equal(spawnSync("tar", args, { cwd: root, encoding: "utf8" }).stdout, "unit");
+    const list = release.run(["tar", "-tvzf", "raft-1.2.0-linux-x64.tar.gz"]);
+    const opsFiles = [...list.matchAll(/^(-\S+) .*\/(ops\/.*)$/gm)];
+    assert.deepEqual(opsFiles.map(([, mode, path]) => `${mode} ${path}`), [
+      "-rw-r--r-- ops/kubernetes/raft.yaml",
+      "-rw-r--r-- ops/raft.service",
+      "-rwxr-xr-x ops/rolling.sh",
+    ]);
   });
 
   it("signs every page of the final macOS executable", () => {

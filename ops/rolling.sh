@@ -1,0 +1,177 @@
+#!/bin/sh
+# Restarts the nodes of a cluster one at a time: rolling.sh --help
+set -eu
+
+usage() {
+  cat <<'END'
+usage: rolling.sh [--timeout DURATION] [--command COMMAND] ID[=HOST]...
+
+Drains each node, restarts it over SSH, and waits until it has caught up and votes again.
+It restarts a node only while all other nodes are in service, and stops at the first failure.
+
+  ID[=HOST]  a node id, and its SSH destination (default: the host of its member address)
+  --timeout  how long each step may wait for the cluster, such as 90s, 30m or 2h (default: 30m)
+  --command  what to run on each host (default: sudo systemctl restart raft)
+
+The script runs raft, so set RAFT_ENDPOINTS to the addresses of all nodes. With TLS, set
+RAFT_TLS_DIR to the certificate directory of an operator.
+END
+}
+
+# The codes of raft health which mean that a node is out of service. Other findings, such as a late
+# backup or a stuck state machine, do not stop the script, because a restart may be their fix.
+OUT_OF_SERVICE='no_response|no_leader|no_quorum|leader_unconfirmed|membership_change|drained'
+OUT_OF_SERVICE="$OUT_OF_SERVICE|member_[a-z_]*|unreachable_from_client|link_down|apply_behind"
+OUT_OF_SERVICE="$OUT_OF_SERVICE|witness_unreachable|witness_active"
+
+reject_usage() { # MESSAGE
+  printf 'rolling.sh: %s\n  fix:  see rolling.sh --help\n' "$1" >&2
+  exit 2
+}
+
+# Sets the text that report_failure prints if the script ends during the next step.
+on_failure() { # MESSAGE FIX
+  failure=$1
+  fix=$2
+}
+
+report_failure() {
+  [ $? -ne 0 ] || return 0
+  printf 'rolling.sh: %s\n  fix:  %s\n' "$failure" "$fix" >&2
+  [ -z "$remaining" ] ||
+    printf '        then run the script again for these nodes: %s\n' "$remaining" >&2
+}
+
+# Sets $timeout_seconds from $timeout.
+parse_timeout() {
+  count=${timeout%[smh]}
+  case $count in
+    '' | 0* | *[!0-9]* | "$timeout") reject_usage "Invalid --timeout $timeout" ;;
+  esac
+  case $timeout in
+    *s) timeout_seconds=$count ;;
+    *m) timeout_seconds=$((count * 60)) ;;
+    *h) timeout_seconds=$((count * 3600)) ;;
+  esac
+}
+
+# Prints a column of the node's row in raft member ls: 2 is its address, and 3 its vote.
+member_column() { # ID COLUMN
+  raft member ls --output text --quiet |
+    awk -v id="$1" -v column="$2" '$1 == id { print $column; found = 1 } END { exit !found }'
+}
+
+# Sets $id and $host from an argument.
+select_node() { # ID[=HOST]
+  id=${1%%=*}
+  address=$(member_column "$id" 2)
+  case $1 in
+    *=*) host=${1#*=} ;;
+    *) host=$(printf '%s\n' "${address%:*}" | tr -d '[]') ;;
+  esac
+}
+
+# Prints the codes of the findings that show a node out of service, except those only about ID.
+outages() { # [ID]
+  # raft health also exits with an error code for findings that do not matter here.
+  report=$(raft health --json 2>/dev/null) || :
+  case $report in
+    *'"findings":['*) ;;
+    *) echo no_response && return ;;
+  esac
+  printf '%s\n' "$report" | tr '{' '\n' | grep -E "^\"code\":\"($OUT_OF_SERVICE)\"" |
+    grep -vF "\"nodes\":[${1-none}]" | cut -d '"' -f 4
+}
+
+# Waits until every node is in service, except the node ID.
+wait_for_nodes() { # [ID]
+  deadline=$(($(date +%s) + timeout_seconds))
+  reported=
+  while :; do
+    codes=$(outages "$@" | sort -u | xargs)
+    [ -n "$codes" ] || return 0
+    if [ "$(date +%s)" -ge "$deadline" ]; then
+      raft health >&2 || :
+      return 4
+    fi
+    [ "$codes" = "$reported" ] || echo "waiting up to $timeout, because raft health reports: $codes"
+    reported=$codes
+    sleep 1
+  done
+}
+
+restart_node() {
+  on_failure "Node $id was not restarted, because not all nodes are in service" \
+    'follow the advice of raft health'
+  wait_for_nodes "$id"
+
+  on_failure "Cannot drain node $id, so it was not restarted" \
+    "follow the advice above; to cancel the restart, run raft undrain $id"
+  vote=$(member_column "$id" 3)
+  drained=$(raft status --quiet --field drained | tr -cs '0-9' ' ')
+  # A standby or a spare is not drained, because raft undrain would give a standby a vote.
+  case "$vote $drained " in
+    *" $id "* | yes* | soon*) needs_drain=true ;;
+    *) needs_drain=false ;;
+  esac
+  if $needs_drain; then raft drain "$id" --quiet --timeout "$timeout"; fi
+
+  on_failure "Node $id is not back in service, and no further node was restarted" \
+    "check raft health, and the node's log: ssh $host sudo journalctl -u raft"
+  echo "restarting node $id on $host"
+  ssh -n "$host" "$restart_command"
+  if $needs_drain; then raft undrain "$id" --quiet --timeout "$timeout"; fi
+  vote=$(member_column "$id" 3)
+  if [ "$vote" = no ]; then state=caught-up; else state=voter; fi
+  raft wait member "$id" "$state" --quiet --timeout "$timeout"
+  # raft wait member also succeeds for a node that has stopped again.
+  wait_for_nodes
+}
+
+timeout=30m
+restart_command='sudo systemctl restart raft'
+while [ $# -gt 0 ]; do
+  case $1 in
+    -h | --help) usage && exit ;;
+    --timeout | --command) [ -n "${2-}" ] || reject_usage "$1 needs a value" ;;
+    *) break ;;
+  esac
+  case $1 in
+    --timeout) timeout=$2 ;;
+    --command) restart_command=$2 ;;
+  esac
+  shift 2
+done
+parse_timeout
+[ $# -gt 0 ] || reject_usage 'Pass the ids of the nodes to restart'
+for node in "$@"; do
+  case ${node%%=*} in '' | *[!0-9]*) reject_usage "Expected ID or ID=HOST, found $node" ;; esac
+done
+
+remaining=$*
+on_failure 'Interrupted before the first restart' 'no repair is needed'
+trap report_failure EXIT
+trap 'exit 129' HUP
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# Check every argument first, so that a mistake does not leave the cluster partly restarted.
+for node in "$@"; do
+  on_failure "Cannot find node ${node%%=*} in the cluster, so no node was restarted" \
+    'check RAFT_ENDPOINTS, and the ids in raft member ls'
+  select_node "$node"
+  on_failure "Cannot connect to $host with SSH, so no node was restarted" \
+    "pass the node's SSH destination, as in $id=admin@server"
+  ssh -n "$host" true
+done
+
+while [ $# -gt 0 ]; do
+  on_failure "Cannot find node ${1%%=*} in the cluster, so it was not restarted" 'run raft health'
+  select_node "$1"
+  restart_node
+  shift
+  remaining=$*
+done
+
+on_failure 'The nodes were restarted, but the cluster is not healthy' 'run raft health'
+raft wait healthy --timeout 2m

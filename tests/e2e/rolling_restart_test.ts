@@ -1,0 +1,85 @@
+/** Runs ops/rolling.sh into failures, on the machines of the guides. The guides cover its success. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { describe, it } from "node:test";
+import { temporaryFolder } from "../kit/temporary_folder.ts";
+import { needsTool } from "../kit/tools.ts";
+import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { GuideMachines, needsNamespaces } from "./kit/guides/guide_machines.ts";
+import { WORKSTATION } from "./kit/guides/guide_page.ts";
+
+const NODES = ["node1", "node2", "node3"];
+const options = { skip: needsNamespaces(), timeout: TEST_TIMEOUT_MS };
+
+/** Runs a command on the workstation, checks its exit code, and returns its output. */
+type Run = (command: string, exit?: number) => Promise<string>;
+
+async function withCluster(test: (run: Run) => Promise<void>): Promise<void> {
+  using folder = temporaryFolder();
+  const machines = new GuideMachines(folder.path, [WORKSTATION, ...NODES]);
+  const run: Run = async (command, exit = 0) => {
+    const outcome = await machines.run(WORKSTATION, command);
+    assert.equal(outcome.exit, exit, `${command}\n${outcome.output}`);
+    return outcome.output;
+  };
+  try {
+    await run(`start_cluster && export RAFT_ENDPOINTS=${NODES.join(",")}`);
+    await test(run);
+  } finally {
+    await machines.close();
+  }
+}
+
+/** The process id of a node, which changes at each restart. */
+function processOf(run: Run, id: number): Promise<string> {
+  return run(`ssh node${id} cat /var/lib/raft.pid`);
+}
+
+describe("ops/rolling.sh", () => {
+  it("restarts no second node after a failure, also in a new run", options, () => {
+    return withCluster(async (run) => {
+      const before = await processOf(run, 2);
+      await run("ops/rolling.sh 2 7", 1);
+      await run("ops/rolling.sh 2 3=nowhere", 1);
+
+      const failed = await run("ops/rolling.sh --command 'systemctl stop raft; exit 9' 3 2", 9);
+      assert.match(failed, /: 3 2\n$/, "The report ends with the remaining nodes");
+      // Node 3 is first down, and then running but still drained.
+      await run("ops/rolling.sh --timeout 1s 2", 4);
+      await run("ssh node3 systemctl start raft && raft wait healthy");
+      await run("ops/rolling.sh --timeout 1s 2", 4);
+      assert.equal(await processOf(run, 2), before);
+
+      await run("ssh node3 systemctl stop raft && ops/rolling.sh 3 2");
+      assert.notEqual(await processOf(run, 2), before);
+      await run("raft wait healthy --voters 3");
+    });
+  });
+
+  it("waits for a node that returns late, and gives a standby no vote", options, () => {
+    return withCluster(async (run) => {
+      await run("raft member demote 3");
+      const before = await processOf(run, 2);
+      // The command succeeds, but leaves node 3 stopped.
+      const command = "systemctl stop raft; [ $(hostname) = node3 ] || systemctl start raft";
+      await run(`ops/rolling.sh --command '${command}' 3=node3 2 > out.txt 2>&1 & script=$!`);
+      await run("until grep -q member_down out.txt; do sleep 0.1; done");
+      assert.equal(await processOf(run, 2), before);
+
+      await run("ssh node3 systemctl start raft && wait $script || ! cat out.txt");
+      assert.notEqual(await processOf(run, 2), before);
+      await run("raft wait healthy --voters 2");
+    });
+  });
+
+  it("rejects invalid arguments", { skip: needsTool("sh") }, () => {
+    for (const args of [[], ["node1"], ["--timeout", "10", "1"], ["1", "--command"]]) {
+      assert.equal(spawnSync("sh", ["ops/rolling.sh", ...args]).status, 2, args.join(" "));
+    }
+  });
+
+  it("passes shellcheck", { skip: needsTool("shellcheck") }, () => {
+    const { stdout, status } = spawnSync("shellcheck", ["ops/rolling.sh"], { encoding: "utf8" });
+    assert.deepEqual([stdout, status], ["", 0]);
+  });
+});
