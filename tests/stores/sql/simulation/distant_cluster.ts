@@ -25,7 +25,11 @@ interface Options {
   readonly changedBytes: number;
 }
 
-export async function startDistantCluster({ mebibytes, mibPerSecond, changedBytes }: Options) {
+type TimedChange = () => Promise<{ mibPerSecond: number; longestPutMs: number }>;
+
+export async function startDistantCluster(
+  { mebibytes, mibPerSecond, changedBytes }: Options,
+): Promise<Record<"commit" | "import", TimedChange>> {
   const createMachine = (id: number): SqlWithKeys => {
     let standIn: StandIn | undefined;
     return new SqlWithKeys((path, listener) => {
@@ -70,7 +74,7 @@ export async function startDistantCluster({ mebibytes, mibPerSecond, changedByte
       }
     };
     const timed = work.finally(() => endMs = scheduler.nowMs);
-    await world.settle(Promise.all([timed, putRepeatedly()]), 120_000);
+    await world.settle(Promise.all([timed, putRepeatedly()]));
     return { mibPerSecond: 1000 * mebibytes / (endMs! - startMs), longestPutMs };
   };
   const pageCount = 256 * mebibytes;
