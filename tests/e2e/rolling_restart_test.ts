@@ -63,7 +63,7 @@ describe("ops/rolling.sh", () => {
       // The command succeeds, but leaves node 3 stopped.
       const command = "systemctl stop raft; [ $(hostname) = node3 ] || systemctl start raft";
       await run(`ops/rolling.sh --command '${command}' 3=node3 2 > out.txt 2>&1 & script=$!`);
-      await run("until grep -q member_down out.txt; do sleep 0.1; done");
+      await run("until grep -q member_down out.txt || ! kill -0 $script; do sleep 0.1; done");
       assert.equal(await processOf(run, 2), before);
 
       await run("ssh node3 systemctl start raft && wait $script || ! cat out.txt");
