@@ -53,7 +53,10 @@ export async function saveStopRecord(
   }
 }
 
-/** Must complete before the log changes, or the record could later approve an outdated log. */
+/**
+ * Durably erases the record of a clean stop. This must complete before the log changes, or the
+ * record could later approve an outdated log.
+ */
 export function clearStopRecord(files: FileSystem, path: string): Promise<void> {
   return overwriteMark(files, path, "");
 }

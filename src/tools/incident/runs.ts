@@ -52,6 +52,9 @@ export function messageTimeMs({ run, turnIndex }: MessageSendOrArrival): number 
   return run.timesMs[turnIndex]!;
 }
 
+/**
+ * Returns a record of the flight recorder as an object, also if it is stored as a row of integers.
+ */
 export function decodeStored(stored: StoredRecord): BoxRecord {
   return Array.isArray(stored) ? rowToRecord(stored) : stored as BoxRecord;
 }

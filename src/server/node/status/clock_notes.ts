@@ -8,6 +8,10 @@ import { formatDuration } from "../../../core/config/units.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
+/**
+ * Returns the health notes about this node's system clock, whose time is `ownMs`, and about a date
+ * in commands that is ahead of the voters' clocks.
+ */
 export function clockNotes({ clusterClock, gate }: DriverLoop, ownMs: number): Note[] {
   const { isSkewed } = clusterClock;
   const lastTimeMs = gate.store.stamping?.lastTimeMs ?? 0;

@@ -37,7 +37,10 @@ export interface PartHeader {
   readonly pageCount: number;
 }
 
-/** The page number is the seed, so a page in the wrong place has a wrong checksum. */
+/**
+ * Returns a page's CRC-32. Its number is the seed, so a page in the wrong place has a wrong
+ * checksum.
+ */
 export function pageChecksum(number: number, bytes: Uint8Array): number {
   return crc32(bytes, number);
 }

@@ -48,7 +48,7 @@ export async function* pagesOfSnapshot(source: ByteSource): AsyncGenerator<Uint8
   }
 }
 
-/** The files must be new. */
+/** Writes the pages of a snapshot into the files, which must be new, and sets their state. */
 export async function restorePageFiles(
   files: PageFiles,
   chunks: AsyncIterable<Uint8Array>,

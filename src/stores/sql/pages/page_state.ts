@@ -103,6 +103,7 @@ export function encodeRecord(state: PageState, mark: Uint8Array): Uint8Array {
   );
 }
 
+/** Verifies the file of a save, and returns the saved state with the mark of its log position. */
 export function decodeRecord(record: Uint8Array): { state: PageState; mark: Uint8Array } {
   const checked = decodeChecksummed(RECORD_MAGIC, record);
   if (typeof checked === "string") throw new Error(`The SQL state file is corrupt: ${checked}`);
