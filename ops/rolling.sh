@@ -19,10 +19,12 @@ END
 }
 
 # The codes of raft health which mean that a node is out of service. Other findings, such as a late
-# backup or a stuck state machine, do not stop the script, because a restart may be their fix.
+# backup, do not stop the script, because a restart may be their fix.
 OUT_OF_SERVICE='no_response|no_leader|no_quorum|leader_unconfirmed|membership_change|drained'
 OUT_OF_SERVICE="$OUT_OF_SERVICE|member_[a-z_]*|unreachable_from_client|link_down|apply_behind"
 OUT_OF_SERVICE="$OUT_OF_SERVICE|witness_unreachable|witness_active"
+# These codes mean that a node runs but cannot serve. A restart may repair such a node.
+BROKEN='stuck|all_stuck|sql_unavailable|disk_full|disk_stalled'
 
 reject_usage() { # MESSAGE
   printf 'rolling.sh: %s\n  fix:  see rolling.sh --help\n' "$1" >&2
@@ -71,24 +73,35 @@ select_node() { # ID[=HOST]
   esac
 }
 
-# Prints the codes of the findings that show a node out of service, except those only about ID.
-outages() { # [ID]
+# Prints the findings in $report that have one of the codes, one in each line.
+findings() { # CODES
+  printf '%s\n' "$report" | tr '{' '\n' | grep -E "^\"code\":\"($1)\"" || :
+}
+
+# Prints the findings that must end before the restart of node $id, or after it.
+obstacles() { # before|after
   # raft health also exits with an error code for findings that do not matter here.
   report=$(raft health --json 2>/dev/null) || :
   case $report in
     *'"findings":['*) ;;
-    *) echo no_response && return ;;
+    *) echo '"code":"no_response"' && return ;;
   esac
-  printf '%s\n' "$report" | tr '{' '\n' | grep -E "^\"code\":\"($OUT_OF_SERVICE)\"" |
-    grep -vF "\"nodes\":[${1-none}]" | cut -d '"' -f 4
+  own_faults=$(findings "$BROKEN" | grep -E "\"nodes\":\[([0-9]+,)*${id}[],]") || :
+  if [ "$1" = after ]; then
+    findings "$OUT_OF_SERVICE"
+    printf '%s\n' "$own_faults"
+    return
+  fi
+  findings "$OUT_OF_SERVICE" | grep -vF "\"nodes\":[$id]" || :
+  # The restart of a broken node removes no working one, so other broken nodes do not prevent it.
+  [ -n "$own_faults" ] || findings "$BROKEN"
 }
 
-# Waits until every node is in service, except the node ID.
-wait_for_nodes() { # [ID]
+wait_for_nodes() { # before|after
   deadline=$(($(date +%s) + timeout_seconds))
   reported=
   while :; do
-    codes=$(outages "$@" | sort -u | xargs)
+    codes=$(obstacles "$1" | cut -d '"' -f 4 | sort -u | xargs)
     [ -n "$codes" ] || return 0
     if [ "$(date +%s)" -ge "$deadline" ]; then
       raft health >&2 || :
@@ -103,7 +116,7 @@ wait_for_nodes() { # [ID]
 restart_node() {
   on_failure "Node $id was not restarted, because not all nodes are in service" \
     'follow the advice of raft health'
-  wait_for_nodes "$id"
+  wait_for_nodes before
 
   on_failure "Cannot drain node $id, so it was not restarted" \
     "follow the advice above; to cancel the restart, run raft undrain $id"
@@ -116,16 +129,19 @@ restart_node() {
   esac
   if $needs_drain; then raft drain "$id" --quiet --timeout "$timeout"; fi
 
-  on_failure "Node $id is not back in service, and no further node was restarted" \
-    "check raft health, and the node's log: ssh $host sudo journalctl -u raft"
+  check="check raft health, and the node's log: ssh $host sudo journalctl -u raft"
+  not_back="Node $id is not back in service, and no further node was restarted"
+  on_failure "$not_back" "$check"
+  if $needs_drain; then fix="$check; the node has no vote until you run raft undrain $id"; fi
   echo "restarting node $id on $host"
   ssh -n "$host" "$restart_command"
   if $needs_drain; then raft undrain "$id" --quiet --timeout "$timeout"; fi
+  on_failure "$not_back" "$check"
   vote=$(member_column "$id" 3)
   if [ "$vote" = no ]; then state=caught-up; else state=voter; fi
   raft wait member "$id" "$state" --quiet --timeout "$timeout"
   # raft wait member also succeeds for a node that has stopped again.
-  wait_for_nodes
+  wait_for_nodes after
 }
 
 timeout=30m

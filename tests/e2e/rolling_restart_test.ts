@@ -1,6 +1,8 @@
 /** Runs ops/rolling.sh into failures, on the machines of the guides. The guides cover its success. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import process from "node:process";
 import { describe, it } from "node:test";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { needsTool } from "../kit/tools.ts";
@@ -35,7 +37,35 @@ function processOf(run: Run, id: number): Promise<string> {
   return run(`ssh node${id} cat /var/lib/raft.pid`);
 }
 
+/**
+ * Runs the script with stand-ins for raft and ssh. Health reports the nodes `stuck` as stuck, and
+ * `stuckAfter` after the first restart.
+ */
+function runWithStuckNodes(ids: string[], stuck: number[], stuckAfter: number[]) {
+  using folder = temporaryFolder();
+  const write = (name: string, text: string) =>
+    writeFileSync(`${folder.path}/${name}`, text, { mode: 0o755 });
+  const health = (nodes: number[]) =>
+    JSON.stringify({ findings: nodes.length === 0 ? [] : [{ code: "stuck", nodes }] });
+  write("health", health(stuck));
+  write("later", health(stuckAfter));
+  write("restarted", "");
+  const start = `#!/bin/sh\ncd '${folder.path}'\n`;
+  const members = "printf '1 a:1 yes\\n2 b:1 yes\\n3 c:1 yes\\n'";
+  write("raft", `${start}case $1 in health) cat health ;; member) ${members} ;; esac`);
+  write("ssh", `${start}[ "$3" = true ] || { printf $2 >> restarted; cp later health; }`);
+  const env = { ...process.env, PATH: `${folder.path}:${process.env["PATH"]}` };
+  const { status } = spawnSync("sh", ["ops/rolling.sh", "--timeout", "1s", ...ids], { env });
+  return [status, readFileSync(`${folder.path}/restarted`, "utf8")];
+}
+
 describe("ops/rolling.sh", () => {
+  it("repairs stuck nodes, but stops if a restart leaves one", { skip: needsTool("sh") }, () => {
+    assert.deepEqual(runWithStuckNodes(["1", "2"], [], [1]), [4, "a"]);
+    assert.deepEqual(runWithStuckNodes(["1"], [2, 3], []), [4, ""]);
+    assert.deepEqual(runWithStuckNodes(["2"], [1, 2, 3], [1, 3]), [0, "b"]);
+  });
+
   it("restarts no second node after a failure, also in a new run", options, () => {
     return withCluster(async (run) => {
       const before = await processOf(run, 2);
