@@ -509,6 +509,7 @@ export class SnapshotTaker {
     if (!this.#isSpaceLow(freeBytes)) return;
     if (this.#wouldFreeSpace(freeBytes)) this.#beginSnapshot();
     else if (log.shortage?.isDisk === true || this.#counts.lastFailed) this.#recheckLater();
+    else if (this.#pendingChangeBytes > 0) this.#recheckLater(CHANGE_RECHECK_MS);
   }
 
   /** Returns the free space, including the replaced snapshots that are still open. */
@@ -524,12 +525,12 @@ export class SnapshotTaker {
     log.keepFree?.(Math.max(0, bytes - (readers?.replacedBytes ?? 0)));
   }
 
-  /** On a full disk or during a paused import, no applied entry would trigger another check. */
-  #recheckLater(): void {
+  /** No entry triggers another check on a full disk, in a paused import, or after a flush. */
+  #recheckLater(delayMs: number = RETRY_AFTER_MS): void {
     this.#spaceRecheckTimer ??= this.#options.clock.setTimer(() => {
       this.#spaceRecheckTimer = null;
       this.reclaimSpace();
-    }, RETRY_AFTER_MS);
+    }, delayMs);
   }
 
   /** True if the log may soon use up the disk space that the next snapshot needs. */

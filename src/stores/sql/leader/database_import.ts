@@ -254,6 +254,9 @@ export class DatabaseImport {
       } catch (error) {
         host.stopIfAssertion(error);
         const lacksSpace = error instanceof RefusedError && error.lacks === "room";
+        // An early chunk could overtake a waiting one, and waste the space as a void part.
+        const isEarly = header.part > this.#stagedPartsOf(header.changeId);
+        if (lacksSpace && isEarly) return unavailable(errorMessage(error));
         if (lacksSpace && clock.nowMs() < endMs && !signal?.aborted) continue;
         if (lacksSpace && header.part > 0) return LOG_FULL;
         const isRejected = error instanceof RaftError && error.applied === "no";

@@ -644,6 +644,22 @@ describe("a large pending change of a database", () => {
     assert.deepEqual(world.indexes, [10, 13]);
   });
 
+  it("takes a snapshot for low space after its flush, although no entry follows", async () => {
+    const { world, database, apply } = await postponed();
+    world.store.totalBytes = 300 * MIB;
+    void world.taker.trigger();
+    await world.complete();
+    await world.clock.pass(RECHECK_MS);
+    world.store.free = 400 * MIB;
+    database.pendingChangeBytes = 200 * MIB;
+    await apply(11, 500);
+    await world.clock.pass(10 * RECHECK_MS);
+    assert.deepEqual(world.indexes, [10]);
+    database.pendingChangeBytes = 0;
+    await world.clock.pass(RECHECK_MS);
+    assert.deepEqual(world.indexes, [10, 11]);
+  });
+
   it("stops postponing at twice the usual log, if it is abandoned or never flushed", async () => {
     const bytes = await postponed();
     await bytes.apply(11, 300 + 2 * 256 - 1);

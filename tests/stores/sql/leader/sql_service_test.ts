@@ -665,6 +665,17 @@ describe("the SQL service's limits on space", () => {
     assert.deepEqual([await sendEarly([1, 2, 3]), state.stagedParts], [["ok", "ok", "ok"], 4]);
   });
 
+  it("lets only the next chunk wait for space in the log", async () => {
+    const { node, machine, sendEarly } = await importing();
+    const { propose } = node;
+    let refusals = 3;
+    node.propose = (command) =>
+      machine.hasIncompleteChange && refusals-- > 0
+        ? Promise.reject(new RefusedError("Full", [], { lacks: "room" }))
+        : propose(command);
+    assert.deepEqual(await sendEarly([1, 2, 3]), ["ok", "UNAVAILABLE", "UNAVAILABLE"]);
+  });
+
   it("counts the chunks in flight against the pages that an import may change", async () => {
     const { upload, sendEarly } = await importing();
     await upload([1, 2, 3, 4, 5, 6]);
