@@ -76,7 +76,8 @@ class MessageBytes {
     this.length += Math.ceil(byteCount / 8) * 8;
     if (this.length > this.bytes.length) {
       const { bytes } = this;
-      this.bytes = new Uint8Array(Math.max(this.length, 2 * bytes.length));
+      // Without the margin, a short field after 1 MiB would make the buffer too large for reuse.
+      this.bytes = new Uint8Array(Math.max(this.length + MESSAGE_BYTES, 2 * bytes.length));
       this.bytes.set(bytes);
     }
     return start;
