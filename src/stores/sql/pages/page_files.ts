@@ -367,11 +367,14 @@ export class PageFiles {
 
   async #writeChangedPages(state: PageState): Promise<void> {
     const { database } = this.syncs;
+    // An ordinary flush needs only its final sync. A second one would double its time on a slow disk.
+    const isLarge = state.dirtyPages.size * PAGE_BYTES >= 2 * database.syncBytes;
+    const target = isLarge ? database : database.file;
     for (const numbers of inSlices(state.dirtyPages.keys())) {
       const pages = this.borrow(numbers, state);
       for (let start = 0; start < numbers.length;) {
         const end = endOfRun(numbers, start);
-        database.write(pages.slice(start, end), (numbers[start]! - 1) * PAGE_BYTES);
+        target.write(pages.slice(start, end), (numbers[start]! - 1) * PAGE_BYTES);
         start = end;
       }
       await database.throttle();
