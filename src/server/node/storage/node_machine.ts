@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { BadDataError, ShutdownError } from "../../../base/errors.ts";
 import { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import {
   closeMachine,
@@ -73,7 +74,14 @@ export class NodeMachine {
     gate.store.handlers?.logTo?.(this.#deps.options.logger ? logger.warn.bind(logger) : null);
     const edits = gate.store.handlers?.edits;
     if (edits !== undefined) edits.fields.fillsNewFields = this.#deps.options.dev === true;
-    this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
+    try {
+      this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
+    } catch (error) {
+      // Damage to the state machine's files aborts its restore or its snapshot. Report that damage,
+      // because these errors would blame the stored snapshot or a shutdown.
+      const mayBeAborted = error instanceof BadDataError || error instanceof ShutdownError;
+      throw mayBeAborted ? persistent?.damageError ?? error : error;
+    }
     await this.replayCheck?.open(this.startPosition.index);
   }
 

@@ -217,6 +217,27 @@ describe("A node with a persistent state machine", () => {
     assert.equal(world.ledger().counts.restored, 1);
   });
 
+  it("stops with a storage error if the files fail during the restore at a start", async () => {
+    let failsRestore = false;
+    const world = await savedWorld(() =>
+      new class extends FileLedger {
+        override restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {
+          if (failsRestore) this.context.reportDamage(new Error("a bad disk"));
+          return super.restoreSnapshot(chunks);
+        }
+      }()
+    );
+    const node = world.node(1);
+    world.corrupt(`${FILES}/saved`, node, 8);
+    failsRestore = true;
+    world.cluster.crash(node, "kill");
+    world.cluster.start(node);
+    await world.until(() => node.lastError !== null, { what: "a stop" });
+    assert.equal(node.lastError!.constructor, StorageError);
+    failsRestore = false;
+    await world.check();
+  });
+
   it("takes no snapshot until the files are verified", async () => {
     let pass = (): void => {};
     const verifyFiles = () => new Promise<void>((resolve) => pass = resolve);
