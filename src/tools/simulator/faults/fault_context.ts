@@ -3,6 +3,10 @@
  *
  * @module
  */
+import { getUint64 } from "../../../base/bytes.ts";
+import { ClientMessage_Which } from "../../../core/wire/format/generated/tags.ts";
+import { ID_OFFSET, TAG_OFFSET } from "../../../core/wire/format/hot_frame.ts";
+import { decodeClientMessage } from "../../../core/wire/messages/client_codec.ts";
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
 import {
   type ClusterTap,
@@ -114,6 +118,7 @@ export function isolate(fault: FaultContext, node: SimulatedNode): void {
 }
 
 const DELIVER: FrameVerdict = { kind: "deliver" };
+const DROP: FrameVerdict = { kind: "drop" };
 
 /**
  * Returns true for client hosts whose messages must arrive in order and without gaps. Nodes and
@@ -124,11 +129,25 @@ function needsOrderedDelivery(machine: string): boolean {
 }
 
 /**
+ * Returns true for the last message of a graceful close, which states that the node has responded
+ * to every request that it accepted. A peer message with the same tag has a term above 0 in place
+ * of the id.
+ */
+function isFinalNotice(frame: Uint8Array): boolean {
+  const isError = frame[TAG_OFFSET] === ClientMessage_Which.ERROR_ANSWER;
+  if (!isError || getUint64(frame, ID_OFFSET) !== 0) return false;
+  const message = decodeClientMessage(frame);
+  return message.type === "errorAnswer" && message.applied === "no";
+}
+
+/**
  * The active faults that drop, delay or duplicate whole messages. A connection keeps the callback
  * that was installed when it was opened, so a single callback consults this changing set.
  */
 export class FrameFaults {
   readonly #activeFaults = new Set<FrameFault>();
+  /** The links on which a message was dropped or delayed, as "FROM TO". */
+  readonly #linksWithGaps = new Set<string>();
 
   /** Affects only connections that are opened after this call. */
   install(network: NetworkFaults): void {
@@ -147,12 +166,21 @@ export class FrameFaults {
 
   #verdictForFrame(frame: ObservedFrame): FrameVerdict {
     if (needsOrderedDelivery(frame.to) || needsOrderedDelivery(frame.from)) return DELIVER;
+    // The notice would be false after a missing response, and TCP never delivers it past a gap.
+    // A frame does not identify its connection, so the rule covers all connections of the link.
+    if (isFinalNotice(frame.bytes) && this.#linksWithGaps.has(linkOf(frame))) return DROP;
     for (const fault of this.#activeFaults) {
       const verdict = fault(frame);
-      if (verdict.kind !== "deliver") return verdict;
+      if (verdict.kind === "deliver") continue;
+      if (verdict.kind !== "duplicate") this.#linksWithGaps.add(linkOf(frame));
+      return verdict;
     }
     return DELIVER;
   }
+}
+
+function linkOf({ from, to }: ObservedFrame): string {
+  return `${from} ${to}`;
 }
 
 const READS_MAX = 150;
