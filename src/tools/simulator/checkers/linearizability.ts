@@ -33,7 +33,8 @@ export interface LinearizabilityOptions<State, Input, Output> {
   readonly operations: readonly Operation<Input, Output>[];
   /**
    * The maximum number of steps in one search. A key that reaches the limit is reported as
-   * undecided. Default: 2,000,000.
+   * undecided, unless its history is linearizable without the operations that have an unknown
+   * outcome. Default: 2,000,000.
    */
   readonly stepsMax?: number;
 }
@@ -45,7 +46,8 @@ export interface LinearizabilityReport {
   /** The number of operations in the history. */
   readonly operationCount: number;
   /**
-   * The keys whose search reached the step limit. Their histories may or may not be linearizable.
+   * The keys that could not be decided within the step limit. Their histories may or may not be
+   * linearizable.
    */
   readonly undecidedKeys: readonly string[];
   /** The total number of search steps for all keys. */
@@ -94,19 +96,28 @@ class KeyCheck<State, Input, Output> {
   }
 
   /**
-   * Returns a counterexample, null if the history is linearizable, or "undecided" at the step
-   * limit.
+   * Returns a counterexample, null if the history is linearizable, or "undecided" if the step
+   * limit prevents a decision.
    */
   findViolation(): string | "undecided" | null {
     let good = 0;
     for (let count = RETURNS_FIRST;; count *= 2) {
       const tried = Math.min(count, this.#returnOrders.length);
       const { linearizable } = this.#search(this.#historyPrefix(tried));
-      if (linearizable === null) return "undecided";
+      if (linearizable === null) return this.#isLinearizableWithoutUnknown() ? null : "undecided";
       if (!linearizable) return this.#describeFailingPrefix(good, tried);
       if (tried === this.#returnOrders.length) return null;
       good = tried;
     }
+  }
+
+  /**
+   * Returns true if the history is linearizable without the operations that have an unknown
+   * outcome. Many such operations make the full search exponential.
+   */
+  #isLinearizableWithoutUnknown(): boolean {
+    const known = this.#options.operations.filter(({ output }) => output !== null);
+    return this.#search(known).linearizable === true;
   }
 
   #search(operations: readonly Operation<Input, Output>[]): SearchResult<State> {

@@ -174,7 +174,23 @@ test("linearizability reports a key as undecided at the step limit", () => {
   const operations = historyOf([...unknown, impossible]);
   const report = checkLinearizability({ model, operations, stepsMax: 10_000 });
   assert.deepEqual(report.undecidedKeys, ["k"]);
-  assert.ok(report.steps <= 10_000);
+  // The second search, which has only the read, takes one step.
+  assert.ok(report.steps <= 10_001);
+});
+
+test("linearizability accepts a history at the step limit if it needs no unknown outcome", () => {
+  const unknown = Array.from(
+    { length: 40 },
+    (_, slot) => [slot, null, { kind: "increment", by: 2 ** slot }, null] as const,
+  );
+  // The search first orders the put of "2" before the put of "1", which was called later.
+  const known = [
+    [100, 103, put("2"), written(2)],
+    [101, 102, put("1"), written(1)],
+    [104, 105, get, found("2", 2)],
+  ] as const;
+  const operations = historyOf([...unknown, ...known]);
+  assert.deepEqual(checkLinearizability({ model, operations, stepsMax: 10_000 }).undecidedKeys, []);
 });
 
 test("history omits operations that were not applied, and keeps those with an unknown outcome", () => {
