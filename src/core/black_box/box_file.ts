@@ -41,9 +41,12 @@ export class BoxFile {
   readonly #pages: RecorderPages;
   /** The length of the file, in pages. */
   #lengthInPages: number;
+  /** The slots that were written since the last sync. */
+  readonly #unsyncedSlots = new Set<number>();
   #saving: Promise<void> | null = null;
   #needsSave = false;
   #needsSync = false;
+  #hasLastSyncFailed = false;
   /** No write may start after `close` has returned, because the next process may own the file. */
   #isClosed = false;
 
@@ -81,9 +84,24 @@ export class BoxFile {
       await this.#writeSlots(
         slots.filter((slot) => slot < this.#lengthInPages || !this.isDiskFull),
       );
-      if (isSynced) await new Promise((resolve) => this.#file.sync(resolve)).catch(() => {});
+      if (isSynced) await this.#sync();
     }
     this.#saving = null;
+  }
+
+  /**
+   * Syncs the file. A failed sync can lose the pages that were written before it, so they become
+   * dirty again. They are saved again at once, unless the previous sync has failed too.
+   */
+  async #sync(): Promise<void> {
+    const failure = await new Promise((resolve) => this.#file.sync(resolve))
+      .catch((error) => error);
+    if (failure !== null) {
+      for (const slot of this.#unsyncedSlots) this.#pages.dirtySlots.add(slot);
+      if (!this.#hasLastSyncFailed && !this.#isClosed) this.save({ isSynced: true });
+    }
+    this.#hasLastSyncFailed = failure !== null;
+    this.#unsyncedSlots.clear();
   }
 
   /** Issues one write for each run of adjacent pages. */
@@ -103,6 +121,7 @@ export class BoxFile {
         for (const slot of adjacent) dirtySlots.add(slot);
         return;
       }
+      for (const slot of adjacent) this.#unsyncedSlots.add(slot);
       this.#lengthInPages = Math.max(this.#lengthInPages, adjacent.at(-1)! + 1);
     }
   }

@@ -51,6 +51,30 @@ describe("BoxFile", () => {
     await add(1);
     assert.equal(disk.size, 6 * PAGE_BYTES);
   });
+
+  for (const failures of [1, Infinity]) {
+    it(`repeats a failed sync and its writes once, if ${failures} syncs fail`, async () => {
+      const { disk, file, box, add } = await openBox();
+      await add(2);
+      file.sync = (done) => done(null);
+      box.save({ isSynced: true });
+      await add(3);
+      let syncs = 0;
+      file.sync = (done) => {
+        syncs += 1;
+        if (syncs > failures) return done(null);
+        disk.bytes.fill(0, 2 * PAGE_BYTES);
+        done(new Error("EIO"));
+      };
+      box.save({ isSynced: true });
+      await drainMicrotasks();
+      assert.equal(syncs, 2);
+      // After a second failure, the pages wait for the next save.
+      if (failures > 1) await add(0);
+      const { sections } = findSections(disk.bytes);
+      assert.deepEqual(sections.slice(0, 2).map(({ pageSlots }) => pageSlots.length), [2, 3]);
+    });
+  }
 });
 
 describe("readSavedFile", () => {
