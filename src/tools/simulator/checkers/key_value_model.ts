@@ -77,12 +77,21 @@ export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyVal
   fingerprint: ({ value, revision, revisionFloor }) =>
     `${revision ?? "?"} ${revisionFloor} ${value === null ? "" : `=${value}`}`,
   isReadOnly: ({ input, output }) => input.kind === "get" || output?.kind === "refused",
+  rankOf,
   describe: ({ input, output }) => `${describeInput(input)} → ${describeOutput(output)}`,
   describeState: ({ value, revision, revisionFloor }) => {
     const known = revision ?? `unknown, above ${revisionFloor}`;
     return value === null ? "absent" : `${JSON.stringify(value)} (revision ${known})`;
   },
 };
+
+/** A write ranks at its revision. A response that only shows a revision ranks just after it. */
+function rankOf(output: KeyValueOutput): number | null {
+  if (output.kind === "absent") return null;
+  const revision = output.kind === "refused" ? output.current?.revision : output.revision;
+  if (revision === undefined) return null;
+  return output.kind === "found" || output.kind === "refused" ? revision + 0.5 : revision;
+}
 
 function applyCall(state: KeyValueState, call: Call): KeyValueState | null {
   const { input, output } = call;

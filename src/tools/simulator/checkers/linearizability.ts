@@ -33,8 +33,7 @@ export interface LinearizabilityOptions<State, Input, Output> {
   readonly operations: readonly Operation<Input, Output>[];
   /**
    * The maximum number of steps in one search. A key that reaches the limit is reported as
-   * undecided, unless its history is linearizable without the operations that have an unknown
-   * outcome. Default: 2,000,000.
+   * undecided. Default: 2,000,000.
    */
   readonly stepsMax?: number;
 }
@@ -46,8 +45,7 @@ export interface LinearizabilityReport {
   /** The number of operations in the history. */
   readonly operationCount: number;
   /**
-   * The keys that could not be decided within the step limit. Their histories may or may not be
-   * linearizable.
+   * The keys whose search reached the step limit. Their histories may or may not be linearizable.
    */
   readonly undecidedKeys: readonly string[];
   /** The total number of search steps for all keys. */
@@ -96,28 +94,19 @@ class KeyCheck<State, Input, Output> {
   }
 
   /**
-   * Returns a counterexample, null if the history is linearizable, or "undecided" if the step
-   * limit prevents a decision.
+   * Returns a counterexample, null if the history is linearizable, or "undecided" at the step
+   * limit.
    */
   findViolation(): string | "undecided" | null {
     let good = 0;
     for (let count = RETURNS_FIRST;; count *= 2) {
       const tried = Math.min(count, this.#returnOrders.length);
       const { linearizable } = this.#search(this.#historyPrefix(tried));
-      if (linearizable === null) return this.#isLinearizableWithoutUnknown() ? null : "undecided";
+      if (linearizable === null) return "undecided";
       if (!linearizable) return this.#describeFailingPrefix(good, tried);
       if (tried === this.#returnOrders.length) return null;
       good = tried;
     }
-  }
-
-  /**
-   * Returns true if the history is linearizable without the operations that have an unknown
-   * outcome. Many such operations make the full search exponential.
-   */
-  #isLinearizableWithoutUnknown(): boolean {
-    const known = this.#options.operations.filter(({ output }) => output !== null);
-    return this.#search(known).linearizable === true;
   }
 
   #search(operations: readonly Operation<Input, Output>[]): SearchResult<State> {
@@ -192,6 +181,12 @@ export interface SequentialModel<State, Input, Output> {
   fingerprint(state: State): string;
   /** Returns true if an operation with this input and output never changes the state. */
   isReadOnly(operation: { input: Input; output: Output | null }): boolean;
+  /**
+   * Returns a number that shows when an operation took effect, such as a revision, or null if its
+   * output has none. `step` must reject every order in which these numbers decrease. The search
+   * then skips those orders, whose number can be exponential.
+   */
+  rankOf?(output: Output): number | null;
   /** Formats an operation as one line, for violation messages. */
   describe(operation: { input: Input; output: Output | null }): string;
   /** Formats a state for violation messages. */
@@ -420,6 +415,16 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   return events.map(({ event }) => event);
 }
 
+/** For each operation, counts the operations with a lower rank. Gives null if it has no rank. */
+function countLowerRanks(ranks: readonly (number | null)[]): (number | null)[] {
+  const sorted = ranks.filter((rank) => rank !== null).sort((one, other) => one - other);
+  const counts = new Map<number | null, number>();
+  sorted.forEach((rank, count) => {
+    if (!counts.has(rank)) counts.set(rank, count);
+  });
+  return ranks.map((rank) => counts.get(rank) ?? null);
+}
+
 interface SearchFrame<State> {
   readonly operation: number;
   /** The model's state before the operation. */
@@ -441,6 +446,10 @@ class LinearizationSearch<State, Input, Output> {
   /** The operations with an unknown outcome, in call order. */
   readonly #unknownOutcomeOperations: readonly number[];
   readonly #isLinearized: boolean[];
+  /** See `countLowerRanks`. */
+  readonly #lowerRankCounts: readonly (number | null)[];
+  /** The number of operations in the order that have a rank. */
+  #rankedCount = 0;
   readonly #stack: SearchFrame<State>[] = [];
   #state: State;
   /** The number of operations with a known outcome that are not in the order yet. */
@@ -475,6 +484,9 @@ class LinearizationSearch<State, Input, Output> {
       .flatMap((operation, index) => operation.output === null ? [index] : [])
       .sort((one, other) => callOrder(one) - callOrder(other));
     this.#isLinearized = operations.map(() => false);
+    this.#lowerRankCounts = countLowerRanks(
+      operations.map(({ output }) => output === null ? null : model.rankOf?.(output) ?? null),
+    );
     this.#remainingKnownCount = operations.length - this.#unknownOutcomeOperations.length;
     this.#state = model.initial;
     this.#longestState = model.initial;
@@ -495,6 +507,8 @@ class LinearizationSearch<State, Input, Output> {
         if (!this.#backtrack()) return result(false, steps);
         continue;
       }
+      const skipsLowerRank = (this.#lowerRankCounts[operation] ?? 0) > this.#rankedCount;
+      if (skipsLowerRank) continue;
       const next = this.#model.step(this.#state, this.#operationAt(operation));
       if (next === null || this.#isRedundant(operation, next)) continue;
       const fingerprint = this.#model.fingerprint(next);
@@ -552,6 +566,7 @@ class LinearizationSearch<State, Input, Output> {
       isForced,
     });
     this.#isLinearized[operation] = true;
+    if (this.#lowerRankCounts[operation] !== null) this.#rankedCount++;
     if (this.#hasKnownOutcome[operation] === true) {
       this.#remainingEvents.remove(callEventId(operation));
       this.#remainingEvents.remove(returnEventId(operation));
@@ -589,6 +604,7 @@ class LinearizationSearch<State, Input, Output> {
     this.#commonPrefixLength = Math.min(this.#commonPrefixLength, this.#stack.length);
     assert(this.#isLinearized[operation] === true, () => `operation ${operation} was not taken`);
     this.#isLinearized[operation] = false;
+    if (this.#lowerRankCounts[operation] !== null) this.#rankedCount--;
     this.#triedSets.toggle(operation);
     this.#state = frame.state;
     this.#nextUnknownIndex = frame.nextUnknownIndex;

@@ -174,22 +174,30 @@ test("linearizability reports a key as undecided at the step limit", () => {
   const operations = historyOf([...unknown, impossible]);
   const report = checkLinearizability({ model, operations, stepsMax: 10_000 });
   assert.deepEqual(report.undecidedKeys, ["k"]);
-  // The second search, which has only the read, takes one step.
-  assert.ok(report.steps <= 10_001);
+  assert.ok(report.steps <= 10_000);
 });
 
-test("linearizability accepts a history at the step limit if it needs no unknown outcome", () => {
+test("linearizability uses revisions to avoid a search through many unknown outcomes", () => {
   const unknown = Array.from(
     { length: 40 },
     (_, slot) => [slot, null, { kind: "increment", by: 2 ** slot }, null] as const,
   );
-  // The search first orders the put of "2" before the put of "1", which was called later.
+  // The order of the calls is the opposite of the order of the revisions.
   const known = [
     [100, 103, put("2"), written(2)],
     [101, 102, put("1"), written(1)],
     [104, 105, get, found("2", 2)],
   ] as const;
   const operations = historyOf([...unknown, ...known]);
+  assert.deepEqual(checkLinearizability({ model, operations, stepsMax: 10_000 }).undecidedKeys, []);
+});
+
+test("linearizability uses revisions to order many concurrent writes", () => {
+  const writes = Array.from(
+    { length: 40 },
+    (_, slot) => [slot, 100 + slot, put("a"), written(40 - slot)] as const,
+  );
+  const operations = historyOf(writes);
   assert.deepEqual(checkLinearizability({ model, operations, stepsMax: 10_000 }).undecidedKeys, []);
 });
 
