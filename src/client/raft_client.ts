@@ -672,7 +672,8 @@ export class RaftClient {
    * already in effect is not an error. If the response is lost, the client polls the member list
    * until it shows the changes or the timeout expires.
    *
-   * @throws {RefusedError} If too few voters would be reachable afterwards, unless `force` is set.
+   * @throws {RefusedError} If too few voters would be reachable and able to store entries
+   * afterwards, unless `force` is set.
    * @throws {NotFoundError} If a change refers to a member that does not exist.
    * @throws {ChangeInProgressError} If another change is still in progress when the timeout
    *   expires.

@@ -88,6 +88,8 @@ export interface Membership {
   readonly applyBehind?: readonly NodeId[] | undefined;
   /** The ids of the members that have lost entries which they had acknowledged, if there are any. */
   readonly rolledBack?: readonly NodeId[] | undefined;
+  /** The ids of the servers that have a full disk or no data directory, if there are any. */
+  readonly withoutSpace?: readonly NodeId[] | undefined;
   /**
    * The target of the leadership transfer in progress, or 0 if there is none.
    *
@@ -115,6 +117,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     ...(spares && { spares }),
     ...(applyBehind && { applyBehind }),
     ...(rolledBack && { rolledBack }),
+    ...(status.withoutSpace && { withoutSpace: status.withoutSpace }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({
       id,
       address,

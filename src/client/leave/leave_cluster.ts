@@ -103,11 +103,11 @@ export function mostCaughtUpFirst(
  * removal will be refused, and a refused removal should not change the leader.
  */
 function hasSuccessor(
-  { members, leaderId }: Membership,
+  { members, leaderId, withoutSpace = [] }: Membership,
   standbys: readonly ClusterMember[],
 ): boolean {
   const others = members.filter(({ id, voter }) => voter && id !== leaderId);
   const voters = [...others, ...standbys.slice(0, 1)];
-  return others.some(({ reachable }) => reachable) &&
-    2 * voters.filter(({ reachable }) => reachable).length > voters.length;
+  const isWorking = ({ id, reachable }: ClusterMember) => reachable && !withoutSpace.includes(id);
+  return others.some(isWorking) && 2 * voters.filter(isWorking).length > voters.length;
 }

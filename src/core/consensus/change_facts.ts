@@ -4,10 +4,12 @@
  * @module
  */
 import type { Format, Index, InstanceId, NodeId } from "../../base/types.ts";
-import type { UpgradeWait } from "./change_refusal.ts";
+import type { StorageFault, UpgradeWait } from "./change_refusal.ts";
 
 export interface ChangeFacts {
   readonly isUp: (id: NodeId) => boolean;
+  /** Returns why the member cannot store entries, or null if it can. */
+  readonly storageFault: (id: NodeId) => StorageFault | null;
   /** For a member whose address changes: true if it already responds at the new address. */
   readonly respondsAtNewAddress: (id: NodeId) => boolean;
   /** True if the members use discovery (`--find`). */

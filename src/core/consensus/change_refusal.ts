@@ -37,6 +37,9 @@ type MemberRefusalCode =
   | "address_unknown"
   | "not_caught_up";
 
+/** Why a reachable member cannot store entries. `full` includes a missing data directory. */
+export type StorageFault = "full" | "stalled";
+
 type QuorumCount = { up: number; voters: number; needed: number };
 
 export type RefusalCause = Readonly<
@@ -71,6 +74,7 @@ export type RefusalCause = Readonly<
   }
   | { code: "rejoin_without_quorum"; ids: NodeId[] } & QuorumCount
   | { code: "quorum_lost"; down: NodeId[]; moved: NodeId[] } & QuorumCount
+  | { code: "voter_cannot_store"; id: NodeId; fault: StorageFault }
 >;
 
 export interface ChangeRefusal {

@@ -179,7 +179,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   });
   if (!active) return becomeFollower(state, state.currentTerm, null);
   dropRemovedMembers(state);
-  for (const progress of state.leader.progress.values()) progress.quorumChecked();
+  for (const progress of state.leader.progress.values()) progress.quorumChecked(state.commitIndex);
   checkWitnessIdle(state);
   state.change.mayAutomaticChangeWait = true;
   state.leader.catchUpIndex = state.log.lastIndex;

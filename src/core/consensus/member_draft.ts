@@ -84,22 +84,25 @@ function isPairWithWitness(drafts: MemberDrafts): boolean {
 
 /**
  * With two servers and a witness, the drained server keeps its vote. The other two voters must be
- * reachable, so that they form a quorum after it stops.
+ * reachable and able to store entries, so that they form a quorum after it stops.
  */
 function checkDrainOfPair(
   drafts: MemberDrafts,
   id: NodeId,
   facts: ChangeFacts,
 ): ChangeRefusal | null {
-  const down = [...drafts].find(([other, { voter }]) =>
-    voter && other !== id && !facts.isUp(other)
-  );
-  if (down === undefined || facts.force) return null;
-  const [other] = down;
-  if (facts.isAwaited(other)) {
-    return refuse("in_progress", { code: "awaiting_response", ids: [other] });
+  if (facts.force) return null;
+  for (const [other, { voter }] of drafts) {
+    if (!voter || other === id) continue;
+    if (!facts.isUp(other)) {
+      return facts.isAwaited(other)
+        ? refuse("in_progress", { code: "awaiting_response", ids: [other] })
+        : refuse("refused", { code: "drain_peer_down", id, other });
+    }
+    const fault = facts.storageFault(other);
+    if (fault !== null) return refuse("refused", { code: "voter_cannot_store", id: other, fault });
   }
-  return refuse("refused", { code: "drain_peer_down", id, other });
+  return null;
 }
 
 /** Adds a new member as a learner. For an existing member, sets its data directory and address. */

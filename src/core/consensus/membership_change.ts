@@ -22,7 +22,7 @@
 import { assert } from "../../base/assert.ts";
 import { CHANGE_WAIT_HEARTBEATS_MAX, PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../base/limits.ts";
 import type { Configuration, Index, NodeId } from "../../base/types.ts";
-import { type ChangeRefusal, refuse } from "./change_refusal.ts";
+import { type ChangeRefusal, refuse, type StorageFault } from "./change_refusal.ts";
 import {
   enterJoint,
   isSameConfiguration,
@@ -61,6 +61,7 @@ export function stepChangeMembership(
   );
   const plan = planChange(latest.configuration, input.changes, {
     isUp: (id) => isUp(state, id) && !input.unconnected?.includes(id),
+    storageFault: (id) => storageFault(state, id),
     respondsAtNewAddress: (id) => input.reached?.includes(id) ?? false,
     isFound: input.isFound ?? false,
     isAwaited: (id) => state.leader.progress.get(id)?.isAwaited ?? false,
@@ -169,7 +170,7 @@ export function advanceMembership(state: ConsensusState): void {
 
 /**
  * Starts a change that promotes the learners that await a vote and have caught up, if there are
- * any.
+ * any. A learner that cannot store entries has to wait, because the quorum could depend on it.
  */
 export function maybePromote(state: ConsensusState): void {
   const { configuration } = state.membership.latest;
@@ -177,7 +178,9 @@ export function maybePromote(state: ConsensusState): void {
   // The witness gets a vote to make the number of voters odd.
   const isWitnessDue = witness !== undefined && voters.length % 2 === 0;
   if ((promotions.length === 0 && !isWitnessDue) || refusalOfAnyChange(state) !== null) return;
-  const ready = promotions.filter((id) => isCaughtUp(state, id));
+  const ready = promotions.filter((id) =>
+    isCaughtUp(state, id) && storageFault(state, id) === null
+  );
   const isWitnessReady = witness !== undefined && isCaughtUp(state, witness);
   if (ready.length === 0 && !(isWitnessDue && isWitnessReady)) return;
   beginChangeOrWait(state, {
@@ -254,6 +257,15 @@ function handOverLeadership(state: ConsensusState): void {
 /** True if the leader considers member `id` reachable. */
 export function isUp(state: ConsensusState, id: NodeId): boolean {
   return id === state.nodeId || (state.leader.progress.get(id)?.isUp ?? false);
+}
+
+function storageFault(state: ConsensusState, id: NodeId): StorageFault | null {
+  if (!state.checksVoterStorage) return null;
+  // A leader whose disk has stalled steps down (unfit_to_lead.ts).
+  if (id === state.nodeId) return state.health.storageFull ? "full" : null;
+  const progress = state.leader.progress.get(id);
+  if (progress?.storageFull) return "full";
+  return progress?.isStalled ? "stalled" : null;
 }
 
 /** True if member `id` has caught up enough to be promoted. */

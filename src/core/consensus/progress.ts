@@ -85,6 +85,8 @@ export class Progress {
   isApplyBehind = false;
   /** The number of consecutive quorum checks at which the reachable follower had apply lag. */
   applyBehindChecks = 0;
+  /** The quorum checks since `matchIndex` last grew at which the server lacked committed entries. */
+  stalledChecks = 0;
   commitIndexSent: Index = 0;
   readonly inflights = new Inflights();
   /** Distinguishes this follower from earlier members with the same id. */
@@ -158,6 +160,11 @@ export class Progress {
     return this.storageFull && this.isServer;
   }
 
+  /** True if the server responds, but has stored no missing entry for a whole election timeout. */
+  get isStalled(): boolean {
+    return this.stalledChecks >= 2;
+  }
+
   responded(): void {
     this.recentlyActive = true;
     this.#hasResponded = true;
@@ -179,7 +186,9 @@ export class Progress {
     this.provenToken = 0;
   }
 
-  quorumChecked(): void {
+  quorumChecked(commitIndex: Index): void {
+    const isBehind = this.isServer && this.isUp && this.matchIndex < commitIndex;
+    this.stalledChecks = isBehind ? this.stalledChecks + 1 : 0;
     this.applyBehindChecks = this.isApplyBehind && this.isUp ? this.applyBehindChecks + 1 : 0;
     this.#wasActiveLastInterval = this.recentlyActive;
     this.recentlyActive = false;
@@ -195,6 +204,7 @@ export class Progress {
   /** `baseIndex` is the last compacted index of the leader's log. */
   acknowledgeUpTo(matchIndex: Index, baseIndex: Index): void {
     if (matchIndex >= this.matchIndex) this.isRolledBack = false;
+    if (matchIndex > this.matchIndex) this.stalledChecks = 0;
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
     this.inflights.freeTo(this.matchIndex);

@@ -78,6 +78,11 @@ export interface ConsensusOptions {
    * this. It defaults to false so that the recordings of releases before 0.8.0 replay unchanged.
    */
   readonly confirmsByRequest?: boolean;
+  /**
+   * Whether a change of the voters needs a quorum that can store entries. Nodes always set this. It
+   * defaults to false so that the recordings of releases before 0.11.0 replay unchanged.
+   */
+  readonly checksVoterStorage?: boolean;
   /** The newest data format that this node can read. */
   readonly formatMax?: Format;
   /** True to postpone data format upgrades. */
@@ -99,6 +104,7 @@ export class ConsensusState {
   readonly isWitness: boolean;
   readonly heartbeatsPerAnswer: number;
   readonly confirmsByRequest: boolean;
+  readonly checksVoterStorage: boolean;
   readonly #instanceId: InstanceId;
   #joinIndex: Index;
   #hasJoined: boolean;
@@ -162,6 +168,7 @@ export class ConsensusState {
     this.lease.promiseMs = options.promiseMs ?? 0;
     this.heartbeatsPerAnswer = options.heartbeatsPerAnswer ?? 1;
     this.confirmsByRequest = options.confirmsByRequest ?? false;
+    this.checksVoterStorage = options.checksVoterStorage ?? false;
     this.lease.promised = options.mayHavePromised ?? false;
   }
 

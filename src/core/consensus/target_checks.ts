@@ -2,8 +2,8 @@
  * Validates the target configuration of a membership change.
  *
  * A change of the voters or their addresses must not lose the quorum. A majority of the new voters
- * must be reachable, otherwise the cluster could not even revert the change. A voter whose address
- * changes counts only if it already responds at the new address.
+ * must be reachable and able to store entries, otherwise the cluster could not even revert the
+ * change. A voter whose address changes counts only if it already responds at the new address.
  *
  * @module
  */
@@ -92,7 +92,7 @@ function checkAddresses(
   return null;
 }
 
-/** Checks that a change of the voters or their addresses keeps a reachable quorum. */
+/** Checks that a change of the voters or their addresses keeps a working quorum. */
 function checkVoters(
   current: Configuration,
   target: Configuration,
@@ -128,11 +128,20 @@ function checkVoters(
   const down = target.voters.filter(({ id }) => moved.has(id) || !facts.isUp(id));
   const up = target.voters.length - down.length;
   const needed = majority(target.voters.length);
-  if (up >= needed) return null;
+  const mayIgnoreFaults = moved.size === 0 && changes.every((change) => isRepair(change, facts));
+  const broken = target.voters.filter((voter) =>
+    !mayIgnoreFaults && !down.includes(voter) && facts.storageFault(voter.id) !== null
+  );
+  const working = up - broken.length;
+  if (working >= needed) return null;
   // A voter that has not had time to respond may be reachable. Make the caller retry.
   const awaited = down.map(({ id }) => id).filter((id) => !moved.has(id) && facts.isAwaited(id));
-  if (up + awaited.length >= needed) {
+  if (working + awaited.length >= needed) {
     return refuse("in_progress", { code: "awaiting_response", ids: awaited });
+  }
+  if (up + awaited.length >= needed) {
+    const { id } = broken[0]!;
+    return refuse("refused", { code: "voter_cannot_store", id, fault: facts.storageFault(id)! });
   }
   return refuse("refused", {
     code: "quorum_lost",
@@ -142,6 +151,17 @@ function checkVoters(
     voters: target.voters.length,
     needed,
   });
+}
+
+/**
+ * True unless the change takes the vote from a member that can store entries, or gives a vote to one
+ * that cannot. If several voters have storage faults, an operator repairs the cluster with a series
+ * of such changes, and only the last one restores the quorum.
+ */
+function isRepair({ action, id }: MemberChange, facts: ChangeFacts): boolean {
+  const hasFault = facts.storageFault(id) !== null;
+  if (action === "remove" || action === "demote") return hasFault;
+  return action !== "promote" || !hasFault;
 }
 
 /**

@@ -51,6 +51,7 @@ export function createDriver(deps: Deps): DriverLoop {
     mayHavePromised: startupPromiseMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAckOf(timing),
     confirmsByRequest: true,
+    checksVoterStorage: true,
     ...declarationOf(options),
     ...(gate.store.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
     ...(gate.store.handlers?.hasMigrations && { triesVersions: true }),

@@ -42,6 +42,7 @@ function planChange(...request: Parameters<typeof planWithCodes>) {
 
 const allUp: ChangeFacts = {
   isUp: () => true,
+  storageFault: () => null,
   respondsAtNewAddress: () => false,
   isAwaited: () => false,
   isCaughtUp: () => true,
@@ -56,6 +57,7 @@ function facts(options: { down?: readonly NodeId[]; behind?: readonly NodeId[] }
   const { down = [], behind = [] } = options;
   return {
     isUp: (id) => !down.includes(id),
+    storageFault: () => null,
     respondsAtNewAddress: () => false,
     isAwaited: () => false,
     isCaughtUp: (id) => !down.includes(id) && !behind.includes(id),

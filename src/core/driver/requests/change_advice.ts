@@ -28,6 +28,10 @@ interface RefusalText {
 }
 
 const FEATURES = { "spare": "add a spare", "any_id": "assign an id", "witness": "add a witness" };
+const STORAGE_FAULTS = {
+  full: "its storage is full, or its data directory is missing",
+  stalled: "its disk has stalled, or it is still receiving a snapshot",
+};
 const REMOVE_FIRST = "remove it first, or use another id";
 
 /** Returns the message, reasons and advice for a refused membership change. */
@@ -146,6 +150,9 @@ function refusalMessage(cause: RefusalCause): string {
         `${cause.needed} ${isOrAre(cause.needed)} needed; unreachable: node ${
           joinWithCommas(cause.down)
         }`;
+    case "voter_cannot_store":
+      return `Cannot change the voters because the quorum would depend on node ${cause.id}, ` +
+        `which cannot store entries: ${STORAGE_FAULTS[cause.fault]}`;
   }
 }
 
@@ -191,6 +198,8 @@ function refusalDetails(cause: RefusalCause): Partial<RefusalText> {
         "Start the unreachable nodes first; remove a node only if it is permanently lost";
       return { why: [...moved, start] };
     }
+    case "voter_cannot_store":
+      return { fix: [repairVoterFix(cause.id)] };
     default:
       return {};
   }
@@ -210,6 +219,11 @@ export function notCaughtUpFix(id: NodeId): Words {
     program: `wait until node ${id} has caught up, or promote it in a separate change`,
     command: `wait for it (raft wait member ${id} caught-up), or promote it in a separate change`,
   };
+}
+
+function repairVoterFix(id: NodeId): Words {
+  const repair = `repair, demote or remove node ${id} first`;
+  return { program: repair, command: `${repair}; for details: raft health` };
 }
 
 function laggingServersMessage(ids: readonly NodeId[]): string {

@@ -13,8 +13,8 @@ import type {
 import { requestReportOf } from "../../../client/pending/request_report.ts";
 import { isLoopback, isWildcard, parseAddress } from "../../../core/config/address.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
-import { counted, isOrAre } from "../../../base/counted.ts";
-import { RefusedError, UnknownOutcomeError } from "../../../base/errors.ts";
+import { counted, formatNodeIds, isOrAre } from "../../../base/counted.ts";
+import { cliFixLines, RefusedError, UnknownOutcomeError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { MemberAction, MemberChange } from "../../../core/wire/messages/client_messages.ts";
@@ -199,7 +199,7 @@ export function explainChangeError(error: unknown, request: ChangeRequest): unkn
   if (down.length > 0) return quorumLossError(error, down, forceCommand);
   return refusedError(error.message, {
     why: error.why,
-    fix: ["list the members: raft member ls"],
+    fix: [...cliFixLines(error), "list the members: raft member ls"],
     cause: error,
   });
 }
@@ -254,27 +254,37 @@ async function withWitnessDiskFault(
 
 function quorumErrorWithoutMember(membership: Membership, id: NodeId): CommandFailure | null {
   const others = membership.members.filter((member) => member.voter && member.id !== id);
-  const { witness } = membership;
-  const behind = witness?.standsInFor ?? [];
-  const unwritable = witness?.diskFault === undefined ? null : witness.id;
+  const behind = membership.witness?.standsInFor ?? [];
+  const hasFault = (id: NodeId) => storageFaultOf(membership, id) !== null;
   const down = others.filter(({ id, reachable }) =>
-    !reachable || behind.includes(id) || id === unwritable
+    !reachable || behind.includes(id) || hasFault(id)
   );
   const up = others.length - down.length;
   const needed = Math.floor(others.length / 2) + 1;
   if (up >= needed) return null;
+  const broken = down.filter(({ id, reachable }) => reachable && hasFault(id));
   const error = new RefusedError(
     `Cannot drain node ${id} because the quorum would be lost: ${up} of the ` +
-      `${counted(others.length, "remaining voter")} would be reachable, and ${needed} ` +
+      `${counted(others.length, "remaining voter")} would be ` +
+      `${broken.length === 0 ? "reachable" : "able to store entries"}, and ${needed} ` +
       `${isOrAre(needed)} needed`,
     [],
   );
-  if (!down.some(({ id }) => id === unwritable)) return quorumLossError(error, down);
+  if (broken.length === 0) return quorumLossError(error, down);
+  const ids = broken.map(({ id }) => id);
   return refusedError("the quorum would be lost: nothing was changed", {
-    why: [error.message, `the disk of witness ${unwritable} does not accept writes`],
-    fix: ["repair that disk or replace the witness first; for details: raft health"],
+    why: [error.message, ...ids.map((id) => storageFaultOf(membership, id)!)],
+    fix: [`repair or replace ${formatNodeIds(ids)} first; for details: raft health`],
     cause: error,
   });
+}
+
+/** Describes why member `id` cannot store entries. Returns null if no fault is known. */
+function storageFaultOf({ witness, withoutSpace = [] }: Membership, id: NodeId): string | null {
+  if (withoutSpace.includes(id)) return `node ${id} has a full disk or no data directory`;
+  if (id !== witness?.id) return null;
+  if (witness.diskFault !== undefined) return `the disk of witness ${id} does not accept writes`;
+  return witness.isFull ? `witness ${id} is full or has no data directory` : null;
 }
 
 function quorumLossError(

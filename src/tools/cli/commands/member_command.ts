@@ -396,8 +396,9 @@ export const drain = declareCommand({
   summary: "Prepare a node for maintenance: no leadership, no vote",
   description: "If the node is the leader, it transfers leadership. It then becomes a learner, " +
     "which still receives the log. Stopping it afterwards causes no election, and all voters " +
-    "stay up. The command is refused (exit 10) if the other reachable voters would not be a " +
-    "quorum, so it also checks that the node is safe to stop. raft undrain reverses it.\n\nA " +
+    "stay up. The command is refused (exit 10) unless a quorum of the other voters is " +
+    "reachable and can store entries, so it also checks that the node is safe to stop. " +
+    "raft undrain reverses it.\n\nA " +
     "witness keeps its vote when drained. So does a server in a cluster of two servers and a " +
     "witness. The other two members keep the quorum while the node is stopped.",
   examples: {

@@ -382,6 +382,7 @@ export class CoreNode {
     }
     return new Consensus({
       confirmsByRequest: true,
+      checksVoterStorage: true,
       nodeId: this.id,
       instanceId: this.instanceId,
       isWitness: this.isWitness,
