@@ -22,9 +22,9 @@ END
 # backup, do not stop the script, because a restart may be their fix.
 OUT_OF_SERVICE='no_response|no_leader|no_quorum|leader_unconfirmed|membership_change|drained'
 OUT_OF_SERVICE="$OUT_OF_SERVICE|member_[a-z_]*|unreachable_from_client|link_down|apply_behind"
-OUT_OF_SERVICE="$OUT_OF_SERVICE|witness_unreachable|witness_active"
+OUT_OF_SERVICE="$OUT_OF_SERVICE|witness_unreachable|witness_active|data_directory_lost"
 # These codes mean that a node runs but cannot serve. A restart may repair such a node.
-BROKEN='stuck|all_stuck|sql_unavailable|disk_full|disk_stalled'
+BROKEN='stuck|all_stuck|sql_unavailable|disk_full|disk_stalled|witness_disk|state_divergence'
 
 reject_usage() { # MESSAGE
   printf 'rolling.sh: %s\n  fix:  see rolling.sh --help\n' "$1" >&2

@@ -4,6 +4,9 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { describe, it } from "node:test";
+import { NOTE_CODES } from "../../src/base/note_codes.ts";
+import { STORAGE_FAULTS } from "../../src/client/health/tolerance.ts";
+import { DERIVED_CODES } from "../../src/core/wire/messages/health_verdict.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
@@ -38,17 +41,17 @@ function processOf(run: Run, id: number): Promise<string> {
 }
 
 /**
- * Runs the script with stand-ins for raft and ssh. Health reports the nodes `stuck` as stuck, and
- * `stuckAfter` after the first restart.
+ * Runs the script with stand-ins for raft and ssh. Health reports the finding `code` for the nodes
+ * `broken`, and for `brokenAfter` after the first restart.
  */
-function runWithStuckNodes(ids: string[], stuck: number[], stuckAfter: number[]) {
+function runWithFinding(code: string, ids: string[], broken: number[], brokenAfter: number[]) {
   using folder = temporaryFolder();
   const write = (name: string, text: string) =>
     writeFileSync(`${folder.path}/${name}`, text, { mode: 0o755 });
   const health = (nodes: number[]) =>
-    JSON.stringify({ findings: nodes.length === 0 ? [] : [{ code: "stuck", nodes }] });
-  write("health", health(stuck));
-  write("later", health(stuckAfter));
+    JSON.stringify({ findings: nodes.length === 0 ? [] : [{ code, nodes }] });
+  write("health", health(broken));
+  write("later", health(brokenAfter));
   write("restarted", "");
   const start = `#!/bin/sh\ncd '${folder.path}'\n`;
   const members = "printf '1 a:1 yes\\n2 b:1 yes\\n3 c:1 yes\\n'";
@@ -59,11 +62,32 @@ function runWithStuckNodes(ids: string[], stuck: number[], stuckAfter: number[])
   return [status, readFileSync(`${folder.path}/restarted`, "utf8")];
 }
 
+/** Returns the patterns for health codes in the script's two lists. */
+function listedCodes(): string[] {
+  const lists = readFileSync("ops/rolling.sh", "utf8").matchAll(
+    /^(?:OUT_OF_SERVICE|BROKEN)=.(.*).$/gm,
+  );
+  return [...lists].flatMap(([, list]) => list!.split("|")).filter((code) => !code.startsWith("$"));
+}
+
 describe("ops/rolling.sh", () => {
+  it("lists only existing health codes, and each fault that lowers the failures tolerated", () => {
+    const listed = listedCodes();
+    const codes = [...DERIVED_CODES, ...NOTE_CODES];
+    const unknown = listed.filter((one) => !codes.some((code) => RegExp(`^${one}$`).test(code)));
+    assert.deepEqual(unknown, []);
+    const faults = [...STORAGE_FAULTS, "stuck", "state_divergence", "apply_behind"];
+    assert.deepEqual(faults.filter((code) => !listed.includes(code)), []);
+  });
+
+  it("restarts no node while another has lost its directory", { skip: needsTool("sh") }, () => {
+    assert.deepEqual(runWithFinding("data_directory_lost", ["1"], [2], []), [4, ""]);
+  });
+
   it("repairs stuck nodes, but stops if a restart leaves one", { skip: needsTool("sh") }, () => {
-    assert.deepEqual(runWithStuckNodes(["1", "2"], [], [1]), [4, "a"]);
-    assert.deepEqual(runWithStuckNodes(["1"], [2, 3], []), [4, ""]);
-    assert.deepEqual(runWithStuckNodes(["2"], [1, 2, 3], [1, 3]), [0, "b"]);
+    assert.deepEqual(runWithFinding("stuck", ["1", "2"], [], [1]), [4, "a"]);
+    assert.deepEqual(runWithFinding("stuck", ["1"], [2, 3], []), [4, ""]);
+    assert.deepEqual(runWithFinding("stuck", ["2"], [1, 2, 3], [1, 3]), [0, "b"]);
   });
 
   it("restarts no second node after a failure, also in a new run", options, () => {

@@ -22,7 +22,8 @@ import {
 /** A follower that is behind by more than this many entries has not caught up. */
 export const LAG_MAX = 100_000;
 
-const STORAGE_FAULTS: readonly NoteCode[] = [
+/** The notes which mean that a node cannot store entries. `ops/rolling.sh` lists them too. */
+export const STORAGE_FAULTS: readonly NoteCode[] = [
   "disk_full",
   "disk_stalled",
   "data_directory_lost",
