@@ -39,6 +39,7 @@ export function directoryGoneFix(id: NodeId): Words[] {
   const replace = "only after the data is saved, stop the node and replace it";
   return [
     "put the directory back, if it still exists: the node resumes automatically within seconds",
+    cliOnlyAdvice("if only a snapshot is lost, take a new one", `raft snapshot trigger ${id}`),
     cliOnlyAdvice(save, "raft snapshot save FILE"),
     {
       program: replace,

@@ -1,11 +1,12 @@
 /**
- * File helpers: syncing, truncating, rewriting or zeroing a range, and opening a file that may not
- * exist.
+ * File helpers: syncing, truncating, rewriting or zeroing a range, opening a file that may not
+ * exist, and detecting that an open file was deleted.
  *
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import { type File, FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import { parentDirectory } from "../../base/runtime/file_path.ts";
+import { type File, FileError, type FileSystem, type Runtime } from "../../base/runtime/runtime.ts";
 
 /** The maximum number of zeros per write call, so that no write blocks the event loop for long. */
 export const ZERO_SLICE_BYTES = 1024 * 1024;
@@ -69,4 +70,33 @@ export async function openIfExists(runtime: Runtime, path: string): Promise<File
     if (error instanceof FileError && error.code === "ENOENT") return null;
     throw error;
   }
+}
+
+/** Opens a file for writing. Durably creates its folder again if that was deleted. */
+export async function openInFolder(
+  files: Pick<FileSystem, "open" | "makeDirectory" | "syncDirectory">,
+  path: string,
+  mode: "write" | "create",
+): Promise<File> {
+  try {
+    return await files.open(path, mode);
+  } catch (error) {
+    if (!(error instanceof FileError && error.code === "ENOENT")) throw error;
+  }
+  const folder = parentDirectory(path);
+  await files.makeDirectory(folder);
+  await files.syncDirectory(parentDirectory(folder));
+  return await files.open(path, mode);
+}
+
+/** Resolves to false if an open file is known to be no longer at its path. Never rejects. */
+export type PlaceCheck = () => Promise<boolean>;
+
+/**
+ * Returns the check for a file that has just been opened. Some systems have no inode numbers, or
+ * report different ones for a path and for the open file. There, it tests only that the path exists.
+ */
+export async function createPlaceCheck(files: FileSystem, file: File): Promise<PlaceCheck> {
+  if (await file.isInPlace?.() === true) return async () => await file.isInPlace?.() !== false;
+  return () => files.size(file.path).then((bytes) => bytes !== null, () => true);
 }

@@ -413,7 +413,7 @@ export class RaftNode implements ServedNode {
     if (this.#calls !== null) void this.#parts.usageMeter.watchDisks(driver, this.#signal);
     const { stopped } = this;
     savePromiseLater({ ...timing, clock, identity: directory.identity, identityWriter, stopped });
-    watchDirectory({ clock, directory, stopped }, driver);
+    watchDirectory({ clock, storage: this.#deps.storage, stopped }, driver);
     const report = driver.witness?.setWriteFault.bind(driver.witness);
     if (report) watchWitnessDisk({ clock, directory, signal: this.#signal, report });
     this.#parts.peers.start(driver);
@@ -586,7 +586,11 @@ export class RaftNode implements ServedNode {
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    return await this.#requireServer().snapshotTaker.trigger();
+    const { logWriter, snapshotTaker } = this.#requireServer();
+    const { latest } = this.#deps.storage.snapshots;
+    // The newest snapshot may be up to date, although its file is lost.
+    if (latest !== null && logWriter.isDirectoryGone) return await snapshotTaker.replace(latest);
+    return await snapshotTaker.trigger();
   }
 
   /**

@@ -176,7 +176,7 @@ describe("a witness", () => {
     world.witness.machine.disk.faults.onCall = ({ kind, path }) => {
       if (path.endsWith("/write_probe")) return "ok";
       // Ignore the reads of the periodic data directory check.
-      if (!["open", "read", "close"].includes(kind)) calls.push(kind);
+      if (!["open", "read", "size", "close"].includes(kind)) calls.push(kind);
       return "ok";
     };
     for (let round = 0; round < 5; round += 1) {

@@ -65,6 +65,7 @@ import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
 import { SnapshotDirectory } from "../snapshots/snapshot_directory.ts";
+import type { SnapshotStore } from "../snapshots/snapshot_store.ts";
 import {
   createMarkerFile,
   CREATING_MARK,
@@ -210,12 +211,17 @@ export class DataDirectory {
   }
 
   /**
-   * Calls `changed` with a description if the directory disappears from its path, and with null
-   * after it is back. The check runs before writes and on each call to `look`.
+   * Calls `changed` with a description if the directory or a file that a restart needs disappears
+   * from its path, and with null after it is back. The check runs before writes and on each call to
+   * `look`.
    *
    * @ignore
    */
-  watchPlace(changed: (loss: string | null) => void): { look(): Promise<unknown> } {
+  watchPlace(
+    changed: (loss: string | null) => void,
+    snapshots: Pick<SnapshotStore, "latest">,
+  ): { look(): Promise<unknown> } {
+    this.#ownDirectory.neededFiles.snapshots = snapshots;
     this.#ownDirectory.hold(null);
     this.#ownDirectory.changed = changed;
     return this.#ownDirectory;
@@ -296,6 +302,7 @@ export class DataDirectory {
    */
   openSnapshots(): Promise<SnapshotDirectory> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
+    this.#ownDirectory.neededFiles.hasSnapshotFiles = true;
     return SnapshotDirectory.open(this.#runtime, this.path);
   }
 

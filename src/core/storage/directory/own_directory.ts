@@ -14,12 +14,16 @@
  * only if its file stamp has changed, because a process may run a hundred nodes that each check
  * every second.
  *
+ * The loss of a log segment or a snapshot (needed_files.ts) is reported in the same way. It blocks
+ * only the calls for the log, so the node can still write a snapshot of its state.
+ *
  * A race remains between the check and the call. It leaves at most one temporary file, which the
  * next startup removes. The rename to its final name fails, because the source is missing.
  */
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { isFileMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
+import { NeededFiles } from "./needed_files.ts";
 
 interface Anchor {
   isInPlace(): Promise<boolean | null>;
@@ -28,7 +32,8 @@ interface Anchor {
 export class OwnDirectory {
   /** Its file operations throw a LostDirectoryError if the directory is no longer at its path. */
   readonly runtime: Runtime;
-  /** Called with a description when the directory disappears, and with null when it is back. */
+  readonly neededFiles: NeededFiles;
+  /** Called with a description of each loss, and with null after everything is back. */
   changed: (loss: string | null) => void = () => {};
   readonly #systemRuntime: Runtime;
   readonly #path: string;
@@ -40,6 +45,8 @@ export class OwnDirectory {
   #identityFileStamp: string | null = null;
   #isHeld = false;
   #lossReason: string | null = null;
+  /** False if only a log segment or a snapshot is lost. */
+  #isDirectoryLost = false;
   /** Checks can finish out of order. These numbers identify outdated results. */
   #checkCount = 0;
   #latestCheckNumber = 0;
@@ -49,6 +56,7 @@ export class OwnDirectory {
     this.#systemRuntime = runtime;
     this.#path = path;
     this.#instanceId = instanceId;
+    this.neededFiles = new NeededFiles(runtime.files, path);
     this.runtime = { name, version, network, clock, random, files: this.#guardedFileSystem() };
   }
 
@@ -60,16 +68,18 @@ export class OwnDirectory {
     this.#directoryAnchor ??= anchor;
   }
 
-  /** Returns what happened to the directory, or null if it is not known to have moved. */
+  /** Returns what happened to the directory or its files, or null if no loss is known. */
   async look(): Promise<string | null> {
     this.#checkCount += 1;
     const number = this.#checkCount;
-    const fault = await this.#findLossReason();
+    const directoryFault = await this.#findLossReason();
+    const fault = directoryFault ?? await this.#findFileLossReason();
     if (number < this.#latestCheckNumber) return this.#lossReason;
     this.#latestCheckNumber = number;
     const loss = fault === null ? null : `the data directory "${this.#path}" ${fault}`;
-    const hasChanged = (loss === null) !== (this.#lossReason === null);
+    const hasChanged = loss !== this.#lossReason;
     this.#lossReason = loss;
+    this.#isDirectoryLost = directoryFault !== null;
     if (hasChanged) this.changed(loss);
     return loss;
   }
@@ -83,7 +93,11 @@ export class OwnDirectory {
     const replaced = "was replaced by another directory while the node was running";
     try {
       const found = await readIdentity(this.#systemRuntime, this.#path);
-      if (isInPlace === false || found.instanceId !== this.#instanceId) return replaced;
+      if (found.instanceId !== this.#instanceId) return replaced;
+      if (isInPlace === false) {
+        const path = `${this.#path}/hard_state`;
+        return await this.#systemRuntime.files.size(path) === null ? fileLoss(path) : replaced;
+      }
       this.#identityFileStamp = stamp;
       return null;
     } catch (error) {
@@ -92,14 +106,21 @@ export class OwnDirectory {
     }
   }
 
+  async #findFileLossReason(): Promise<string | null> {
+    const path = await this.neededFiles.findLost();
+    return path === null ? null : fileLoss(path);
+  }
+
   async #throwIfLost(path: string): Promise<void> {
     if (!this.#isHeld) return;
-    const isInPlace = this.#lossReason === null
-      ? await this.#directoryAnchor?.isInPlace() ?? null
-      : null;
-    if (isInPlace === true) return;
+    const [isInPlace, isInLostLog] = await Promise.all([
+      this.#isDirectoryLost ? null : this.#directoryAnchor?.isInPlace(),
+      this.neededFiles.isInLostLog(path),
+    ]);
+    if (isInPlace === true && !isInLostLog) return;
     const loss = await this.look();
-    if (loss !== null) throw new LostDirectoryError(path, loss);
+    const isBlocked = this.#isDirectoryLost || isInLostLog;
+    if (loss !== null && isBlocked) throw new LostDirectoryError(path, loss);
   }
 
   /** Checks again if a file is missing, because the directory may have disappeared in between. */
@@ -115,14 +136,18 @@ export class OwnDirectory {
 
   #guardedFileSystem(): FileSystem {
     const { files } = this.#systemRuntime;
+    const { neededFiles } = this;
     return {
-      open: (path, mode, options) =>
-        this.#withLossCheck(path, () => files.open(path, mode, options)),
+      open: async (path, mode, options) => {
+        const file = await this.#withLossCheck(path, () => files.open(path, mode, options));
+        if (mode === "write") await neededFiles.add(path, file);
+        return file;
+      },
       readDirectory: (path) => this.#withLossCheck(path, () => files.readDirectory(path)),
       makeDirectory: (path) => this.#withLossCheck(path, () => files.makeDirectory(path)),
-      rename: (from, to) => this.#withLossCheck(to, () => files.rename(from, to)),
+      rename: (from, to) => this.#withLossCheck(to, () => neededFiles.rename(from, to)),
       replacesOnlyClosedFiles: files.replacesOnlyClosedFiles,
-      remove: (path) => this.#withLossCheck(path, () => files.remove(path)),
+      remove: (path) => this.#withLossCheck(path, () => neededFiles.remove(path)),
       removeDirectory: (path) =>
         this.#withLossCheck(path, async () => await files.removeDirectory?.(path)),
       size: (path) => this.#withLossCheck(path, () => files.size(path)),
@@ -133,4 +158,8 @@ export class OwnDirectory {
       lockHolder: (path) => files.lockHolder(path),
     };
   }
+}
+
+function fileLoss(path: string): string {
+  return `lost the file "${path}" (removed, renamed or replaced) while the node was running`;
 }

@@ -6,7 +6,7 @@
  * @module
  */
 import { type FileSystem, NoInodesError } from "../../../base/runtime/runtime.ts";
-import { syncFile } from "../sync_file.ts";
+import { openInFolder, syncFile } from "../sync_file.ts";
 import { removeTree } from "./machine_directory.ts";
 
 const PROBE_FILE = "spare/write_probe";
@@ -28,7 +28,7 @@ export async function probeWrites(
   files: FileSystem,
   { path, depth }: { readonly path: string; readonly depth: ProbeDepth },
 ): Promise<void> {
-  const file = await files.open(`${path}/${PROBE_FILE}`, "write");
+  const file = await openInFolder(files, `${path}/${PROBE_FILE}`, "write");
   try {
     if (depth === "write") {
       // Not zeros: a compressing file system would store those as a hole.
@@ -70,7 +70,7 @@ export async function probeNewFile(
 ): Promise<void> {
   const probePath = `${path}/${PROBE_FILE}`;
   await removeTree(files, probePath);
-  const file = await files.open(probePath, "create");
+  const file = await openInFolder(files, probePath, "create");
   try {
     for (let at = 0; at < bytes && !signal.aborted; at += block.length) {
       if (file.writeAside === undefined) file.write([block], at);

@@ -11,7 +11,7 @@ import { isWindows } from "../../../base/runtime/platform.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
-import { syncFile } from "../sync_file.ts";
+import { type PlaceCheck, syncFile } from "../sync_file.ts";
 import type { RecordBatch } from "./log.ts";
 import { recordEnd, recordFault, recordHeader } from "./record.ts";
 import { encodeSegmentHeader, Segment, SEGMENT_HEADER_BYTES } from "./segment.ts";
@@ -58,6 +58,7 @@ interface NewSegmentOptions {
 interface StagedSegment {
   readonly segment: Segment;
   readonly path: string;
+  readonly isInPlace: PlaceCheck;
 }
 
 export class SegmentStore {
@@ -89,10 +90,8 @@ export class SegmentStore {
 
   /** @param replaced The open segment that has the same name, if there is one. */
   async create(options: NewSegmentOptions, replaced: Segment | null = null): Promise<Segment> {
-    return this.#publishSegment(
-      await this.#stageSegment(options, minimumSegmentBytes(options.recordBytes)),
-      replaced,
-    );
+    const bytesMin = minimumSegmentBytes(options.recordBytes);
+    return await this.#stageAndPublish(() => this.#stageSegment(options, bytesMin), replaced);
   }
 
   /** The unit is durable only after the segment's file is synced. */
@@ -166,12 +165,18 @@ export class SegmentStore {
     );
     const { firstIndex, previousChecksum, startsLog } = old.header;
     const bytesMin = Math.min(old.header.segmentBytes, minimumSegmentBytes(old.end));
-    const staged = await this.#stageSegment({ firstIndex, previousChecksum, startsLog }, bytesMin);
-    await this.#discardIfDiskFull(
-      staged,
-      () => this.#copySegmentPrefix(old, staged.segment, lastIndexKept),
-    );
-    return this.#publishSegment(staged, old);
+    const stageCopy = async (): Promise<StagedSegment> => {
+      const staged = await this.#stageSegment(
+        { firstIndex, previousChecksum, startsLog },
+        bytesMin,
+      );
+      await this.#discardIfDiskFull(
+        staged,
+        () => this.#copySegmentPrefix(old, staged.segment, lastIndexKept),
+      );
+      return staged;
+    };
+    return await this.#stageAndPublish(stageCopy, old);
   }
 
   async #copySegmentPrefix(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
@@ -230,13 +235,13 @@ export class SegmentStore {
     { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
     bytesMin: number,
   ): Promise<StagedSegment> {
-    const { file, path, bytes } = await this.spares.take(bytesMin);
+    const { file, path, bytes, isInPlace } = await this.spares.take(bytesMin);
     const sequence = this.#takeSequence();
     const fields = { logId: this.#logId, firstIndex, sequence, previousChecksum, startsLog };
     const header = { ...fields, segmentBytes: bytes };
     const encoded = encodeSegmentHeader(header);
     const segment = new Segment(file, { ...header, checksum: encoded.checksum });
-    const staged = { segment, path };
+    const staged = { segment, path, isInPlace };
     await this.#discardIfDiskFull(staged, () => {
       file.write([encoded.bytes], 0);
       return syncFile(file);
@@ -253,6 +258,18 @@ export class SegmentStore {
       const { segment: { file, header }, path } = staged;
       await this.spares.discard({ file, path });
       throw new NoSpaceError(header.segmentBytes, error);
+    }
+  }
+
+  /** Starts again if the spare file was deleted or replaced, because it holds no needed data. */
+  async #stageAndPublish(
+    stage: () => Promise<StagedSegment>,
+    replaced: Segment | null,
+  ): Promise<Segment> {
+    for (;;) {
+      const staged = await stage();
+      if (await staged.isInPlace()) return await this.#publishSegment(staged, replaced);
+      await this.spares.discard({ file: staged.segment.file, path: staged.path });
     }
   }
 
@@ -274,7 +291,7 @@ export class SegmentStore {
     await Promise.all([files.syncDirectory(logDirectory), files.syncDirectory(spareDirectory)]);
     // Reopen the file so that error messages show its new path.
     const spareFile = segment.file;
-    segment.file = await files.open(named, "write");
+    segment.file = await files.open(named, "write", { mustExist: true });
     await spareFile.close();
     return segment;
   }

@@ -17,13 +17,20 @@ import { SEGMENT_BYTES_MIN, SEGMENT_BYTES_STEP, SEGMENT_FIRST_PART } from "../..
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
 import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
-import { syncFile, ZERO_SLICE_BYTES } from "../sync_file.ts";
+import {
+  createPlaceCheck,
+  openInFolder,
+  type PlaceCheck,
+  syncFile,
+  ZERO_SLICE_BYTES,
+} from "../sync_file.ts";
 
 /** A file that reads as zeros. Its contents are durable, but its name is not yet. */
 interface SpareSegment {
   readonly file: File;
   readonly path: string;
   readonly bytes: number;
+  readonly isInPlace: PlaceCheck;
 }
 
 /** The number of file descriptors that must still be available after a spare is opened. */
@@ -136,7 +143,8 @@ export class SpareSegments {
     const neededBytes = bytes + this.keptFreeBytes;
     try {
       if (this.keptFreeBytes > 0) await this.#checkFreeBytes(neededBytes);
-      const file = await this.#runtime.files.open(path, "create");
+      const file = await openInFolder(this.#runtime.files, path, "create");
+      const isInPlace = await createPlaceCheck(this.#runtime.files, file);
       try {
         await this.#checkFreeDescriptors(path);
         await this.#preallocateFile(file, bytes);
@@ -144,7 +152,7 @@ export class SpareSegments {
         await this.discard({ file, path });
         throw error;
       }
-      return { file, path, bytes };
+      return { file, path, bytes, isInPlace };
     } catch (error) {
       throw isResourceShortage(error) ? new NoSpaceError(neededBytes, error) : error;
     }

@@ -22,6 +22,8 @@ import {
   FileError,
   type FileSystem,
 } from "../../../base/runtime/runtime.ts";
+import { isFileMissing } from "../storage_errors.ts";
+import { openInFolder } from "../sync_file.ts";
 import { OpenReaders } from "./open_readers.ts";
 import {
   asStorageError,
@@ -218,14 +220,8 @@ export class SnapshotDirectory implements SnapshotStore {
   ): Promise<StoredSnapshot> {
     const { files, clock } = this.#runtime;
     const name: SnapshotName = { ...meta, state: "writing" };
-    const open = () => files.open(this.#snapshotPath(name), "create");
-    const file = await open().catch(async (error) => {
-      if (!(error instanceof FileError && error.code === "ENOENT")) throw error;
-      // The directory was deleted while the node was running. Recreate it, because this snapshot
-      // may be the only copy of the state.
-      await files.makeDirectory(this.#path);
-      return await open();
-    });
+    // If the folder was deleted while the node was running, this may be the only copy of the state.
+    const file = await openInFolder(files, this.#snapshotPath(name), "create");
     try {
       const isStopped = () => this.#isClosed;
       const totalBytes = await writeSnapshotFile({ file, clock, meta, chunks, isStopped })
@@ -258,7 +254,7 @@ export class SnapshotDirectory implements SnapshotStore {
           await this.#remove(other);
         }
       }
-      const file = await this.#runtime.files.open(this.#snapshotPath(name), "write");
+      const file = await openInFolder(this.#runtime.files, this.#snapshotPath(name), "write");
       const receiver = new SnapshotFileReceiver({
         file,
         reception,
@@ -388,5 +384,10 @@ export async function removeOldSnapshots(
 
 /** Lists the snapshot files, including incomplete ones, in ascending order of index. */
 async function findSnapshots(files: SnapshotFiles, path: string): Promise<SnapshotName[]> {
-  return (await files.readDirectory(path)).map(parseSnapshotName).filter((name) => name !== null);
+  const names = await files.readDirectory(path).catch((error) => {
+    // The folder may have been deleted while the node was running.
+    if (isFileMissing(error)) return [];
+    throw error;
+  });
+  return names.map(parseSnapshotName).filter((name) => name !== null);
 }

@@ -1,5 +1,6 @@
 /**
- * Periodically checks that the data directory of a running node has not been moved or deleted.
+ * Periodically checks that the data directory of a running node, its log and its newest snapshot
+ * have not been moved or deleted.
  *
  * Writes to open files still succeed after the directory is gone. The node would then acknowledge
  * writes that are lost when the process exits or restarts. The node therefore accepts no writes
@@ -14,13 +15,14 @@ import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 const CHECK_MS = 1_000;
 
-type Deps = Dependencies<"clock" | "directory"> & { readonly stopped: Promise<unknown> };
+type Deps = Dependencies<"clock" | "storage"> & { readonly stopped: Promise<unknown> };
 
 /**
  * Checks periodically that the data directory is still in place, and reports changes to the driver.
  */
-export function watchDirectory({ clock, directory, stopped }: Deps, driver: DriverLoop): void {
-  const watcher = directory.watchPlace((loss) => driver.directoryChanged(loss));
+export function watchDirectory({ clock, storage, stopped }: Deps, driver: DriverLoop): void {
+  const { directory, snapshots } = storage;
+  const watcher = directory.watchPlace((loss) => driver.directoryChanged(loss), snapshots);
   let hasStopped = false;
   let timer: TimerHandle;
   const schedule = (): void => {

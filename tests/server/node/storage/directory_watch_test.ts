@@ -17,7 +17,9 @@ import { openDataDirectory } from "../../../../src/core/storage/directory/data_d
 import { SUBDIRECTORIES } from "../../../../src/core/storage/directory/directory_steps.ts";
 import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { settle, until } from "../../../kit/waiting.ts";
+import { removeTree } from "../../../../src/core/storage/directory/machine_directory.ts";
+import type { NodeOptions } from "../../../../src/server/node/options/node_options.ts";
+import { pass, settle, until } from "../../../kit/waiting.ts";
 import { simulatedOptions } from "../simulated_options.ts";
 
 const SEGMENT_BYTES = 65_536;
@@ -29,9 +31,11 @@ class LoneNode {
   readonly files: FileSystem;
   readonly store: KeyValueClient;
   readonly #client: RaftClient;
+  readonly #options: Partial<NodeOptions>;
   #node!: Raft;
 
-  private constructor() {
+  private constructor(options: Partial<NodeOptions>) {
+    this.#options = options;
     this.files = this.machine.boot().files;
     const runtime = this.world.addMachine("client").boot();
     this.#client = new RaftClient(runtime, { endpoints: ["n1:7238"] });
@@ -39,8 +43,8 @@ class LoneNode {
   }
 
   /** Starts the node, writes one key, and creates another node's data directory at /other. */
-  static async start(): Promise<LoneNode> {
-    const lone = new LoneNode();
+  static async start(options: Partial<NodeOptions> = {}): Promise<LoneNode> {
+    const lone = new LoneNode(options);
     const { runtime } = lone;
     await lone.begin();
     const other = await lone.settle(
@@ -52,7 +56,7 @@ class LoneNode {
   }
 
   async begin(): Promise<void> {
-    const options = simulatedOptions(1, { segmentBytes: SEGMENT_BYTES });
+    const options = simulatedOptions(1, { segmentBytes: SEGMENT_BYTES, ...this.#options });
     this.#node = (await this.settle(startNode(this.runtime, options))).raft;
   }
 
@@ -78,6 +82,38 @@ class LoneNode {
 
   move(from: string, to: string): Promise<void> {
     return this.settle(this.files.rename(from, to));
+  }
+
+  remove(path: string): Promise<void> {
+    return this.settle(removeTree(this.files, path));
+  }
+
+  /** The paths of the files in a folder of the data directory, in ascending order. */
+  pathsIn(folder: string): string[] {
+    return this.machine.disk.list(`/data/${folder}`).map((name) => `/data/${folder}/${name}`);
+  }
+
+  /** Writes values that each need a new segment. */
+  async fillSegments(count: number): Promise<void> {
+    for (let at = 0; at < count; at += 1) {
+      await this.settle(this.store.put(`large ${at}`, "x".repeat(SEGMENT_BYTES / 2)));
+    }
+  }
+
+  /** Lets enough time pass for a complete check of the directory. */
+  passCheck(): Promise<void> {
+    return pass(this.world, 2_500);
+  }
+
+  /** Asserts that the node is healthy, and that it has its data after a restart. */
+  async assertIntact(): Promise<void> {
+    await this.passCheck();
+    assert.deepEqual(this.alarms, []);
+    await this.settle(this.store.put("last", "kept"));
+    await this.settle(this.#node.stop());
+    await this.begin();
+    assert.equal(await this.settle(this.store.getText("key")), "kept");
+    assert.equal(await this.settle(this.store.getText("last")), "kept");
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {
@@ -247,4 +283,129 @@ describe("A node whose data directory disappears at runtime", () => {
     assert.equal(lone.notes, "");
     await lone.stop();
   });
+});
+
+/** Starts a node with a snapshot, and with several segments before and after that snapshot. */
+async function startWithHistory(): Promise<LoneNode> {
+  const lone = await LoneNode.start();
+  await lone.fillSegments(4);
+  await lone.settle(lone.node.triggerSnapshot());
+  await lone.fillSegments(4);
+  return lone;
+}
+
+async function replaceByCopy(lone: LoneNode, path: string): Promise<void> {
+  await lone.settle(copyDirectory(lone.files, path, "/copy"));
+  await lone.move(path, "/gone");
+  await lone.move("/copy", path);
+}
+
+describe("A node that loses files in its data directory at runtime", () => {
+  const losses: Record<string, (lone: LoneNode) => string> = {
+    "the log folder": () => "/data/log",
+    "the last segment": (lone) => lone.pathsIn("log").at(-1)!,
+    "a segment after the snapshot": (lone) => lone.pathsIn("log").at(-2)!,
+    "a segment between two others that the snapshot covers": (lone) => lone.pathsIn("log")[1]!,
+    "the snapshots folder": () => "/data/snapshots",
+    "the newest snapshot": (lone) => lone.pathsIn("snapshots").at(-1)!,
+    "the hard state": () => "/data/hard_state",
+    "the identity": () => "/data/identity",
+  };
+  for (const [what, pathOf] of Object.entries(losses)) {
+    it(`rejects writes until it has ${what} back`, async () => {
+      const lone = await startWithHistory();
+      const path = pathOf(lone);
+      await lone.move(path, "/gone");
+      await lone.passCheck();
+      assert.deepEqual(lone.alarms, ["directory_gone"]);
+      assert.ok(await lone.putError() instanceof RefusedError);
+      assert.equal(await lone.settle(lone.store.getText("key")), "kept");
+      await lone.move("/gone", path);
+      await lone.assertIntact();
+      await lone.stop();
+    });
+  }
+
+  it("needs its first segment if it has no snapshot", async () => {
+    const lone = await LoneNode.start();
+    await lone.fillSegments(3);
+    await lone.remove(lone.pathsIn("log")[0]!);
+    await lone.passCheck();
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.assertIntact();
+    await lone.stop();
+  });
+
+  it("keeps running, and provides a backup, if the log is deleted just before it needs a segment", async () => {
+    const lone = await startWithHistory();
+    await lone.remove("/data/log");
+    const write = lone.store.put("large", "x".repeat(SEGMENT_BYTES), { timeoutMs: 10_000 });
+    await assert.rejects(lone.settle(write));
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    await lone.settle((await lone.settle(lone.node.openSnapshot())).close());
+    await lone.stop();
+  });
+
+  it("changes nothing in a copy that has replaced the log folder", async () => {
+    const lone = await LoneNode.start({ trailingEntries: 0, rehearsalBytes: 0 });
+    await lone.fillSegments(4);
+    await replaceByCopy(lone, "/data/log");
+    const before = contentsOf(lone.machine.disk, "/data/log");
+    const write = lone.store.put("large", "x".repeat(SEGMENT_BYTES), { timeoutMs: 10_000 });
+    await assert.rejects(lone.settle(write));
+    await lone.settle(lone.node.triggerSnapshot());
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    assert.deepEqual(contentsOf(lone.machine.disk, "/data/log"), before);
+    await lone.stop();
+  });
+
+  it("resumes after a request has replaced its deleted snapshot, which was up to date", async () => {
+    const lone = await startWithHistory();
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.remove("/data/snapshots");
+    await lone.passCheck();
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.assertIntact();
+    await lone.stop();
+  });
+
+  it("ignores the loss of the oldest segment if the snapshot covers it, and compacts past it", async () => {
+    const lone = await LoneNode.start({ trailingEntries: 6, rehearsalBytes: 0 });
+    await lone.fillSegments(4);
+    await lone.settle(lone.node.triggerSnapshot());
+    const [oldest, second] = lone.pathsIn("log");
+    await lone.remove(oldest!);
+    await lone.passCheck();
+    assert.deepEqual(lone.alarms, []);
+    await lone.fillSegments(10);
+    await lone.settle(lone.node.triggerSnapshot());
+    assert.ok(!lone.pathsIn("log").includes(second!), "the log was not compacted");
+    await lone.assertIntact();
+    await lone.stop();
+  });
+
+  it("ignores that the snapshots folder was replaced by a copy", async () => {
+    const lone = await startWithHistory();
+    await replaceByCopy(lone, "/data/snapshots");
+    await lone.assertIntact();
+    await lone.stop();
+  });
+
+  const spareLosses: Record<string, (lone: LoneNode) => Promise<void>> = {
+    "its spare segment was deleted": (lone) => lone.remove(lone.pathsIn("spare")[0]!),
+    "the spare folder was deleted": (lone) => lone.remove("/data/spare"),
+    "the spare folder was replaced by a copy": (lone) => replaceByCopy(lone, "/data/spare"),
+  };
+  for (const [what, lose] of Object.entries(spareLosses)) {
+    it(`continues to write if ${what}`, async () => {
+      const lone = await startWithHistory();
+      await lone.passCheck();
+      await lose(lone);
+      await lone.fillSegments(3);
+      await lone.assertIntact();
+      await lone.stop();
+    });
+  }
 });
