@@ -77,6 +77,7 @@ export class SnapshotDirectory implements SnapshotStore {
   #writeInProgress: Promise<unknown> | null = null;
   /** Serializes calls to `receive`. */
   #receiveQueue: Promise<unknown> = Promise.resolve();
+  #publishQueue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   private constructor(runtime: SnapshotRuntime, path: string) {
@@ -286,11 +287,25 @@ export class SnapshotDirectory implements SnapshotStore {
     );
   }
 
-  /** Durably renames a complete, synced file to its final name. This is the commit point. */
-  async #publishSnapshot(
+  /**
+   * Publishes one snapshot at a time. A written and a received snapshot can finish together, and
+   * each would otherwise remove the other as an old one.
+   */
+  #publishSnapshot(
     name: SnapshotName,
     snapshot: StoredSnapshot,
     wanted: readonly StoredSnapshot[] = [],
+  ): Promise<StoredSnapshot> {
+    const published = this.#publishQueue.then(() => this.#replaceLatest(name, snapshot, wanted));
+    this.#publishQueue = published.catch(() => {});
+    return published;
+  }
+
+  /** Durably renames a complete, synced file to its final name. This is the commit point. */
+  async #replaceLatest(
+    name: SnapshotName,
+    snapshot: StoredSnapshot,
+    wanted: readonly StoredSnapshot[],
   ): Promise<StoredSnapshot> {
     const { files } = this.#runtime;
     const { lastIncludedIndex } = snapshot.meta;

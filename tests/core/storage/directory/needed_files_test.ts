@@ -111,6 +111,27 @@ describe("The check of the log and the snapshots", () => {
     });
   });
 
+  it("keeps the newest snapshot if a written and a received one are stored at the same time", async () => {
+    for (let seed = 1; seed <= 60; seed += 1) {
+      const machine = await LogMachine.started(seed);
+      await machine.run(async (runtime) => {
+        const { snapshots, watcher } = await openWatched(runtime);
+        const receiver = await transfer(snapshots, 30);
+        let received: Promise<unknown> | null = null;
+        machine.disk.faults.onCall = ({ kind, path }) => {
+          if (kind === "sync" && path.includes("/snapshots/")) {
+            received ??= Promise.resolve().then(() => receiver.finish());
+          }
+          return "ok";
+        };
+        await writeSnapshot(snapshots, 10, "a").catch(() => {});
+        await received;
+        assert.equal(snapshots.latest?.meta.lastIncludedIndex, 30);
+        assert.equal(await watcher.look(), null, `seed ${seed}`);
+      });
+    }
+  });
+
   it("ends the loss of the snapshots folder when a snapshot is received", async () => {
     const machine = await LogMachine.started("received");
     await machine.run(async (runtime) => {
