@@ -142,6 +142,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   grantAccessFix: [advice.grantAccessFix({ name: "ann", may: "read" })],
   grantSqlFix: [advice.grantSqlFix("web")],
   grantAllDataFix: [advice.grantSqlFix("web")],
+  ONE_FILE_SYSTEM_FIX: [advice.ONE_FILE_SYSTEM_FIX],
   raiseLimitFix: [advice.raiseLimitFix("leasesPerClient")],
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],

@@ -12,6 +12,9 @@ import { flagsText, rescueCopyFlags } from "../../base/tls_advice.ts";
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
 
+export const ONE_FILE_SYSTEM_FIX = "keep the whole data directory on one file system: to use " +
+  "another disk, move the data directory there, not a folder in it";
+
 export const REPAIR_FIX = "if the other members are a majority, the cluster stays available and " +
   "loses no acknowledged write: repair this node from them (raft recover rejoin --data DIR)";
 

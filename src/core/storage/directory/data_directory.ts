@@ -44,6 +44,7 @@
  */
 import {
   DAMAGED_IDENTITY_FIX,
+  ONE_FILE_SYSTEM_FIX,
   otherClusterFix,
   otherNodeFix,
   recoveryInterrupted,
@@ -75,9 +76,11 @@ import {
   removeMarkerFile,
   resetSubdirectories,
   RESTORING_MARK,
+  SUBDIRECTORIES,
   syncAncestors,
   takeLock,
   unexpectedEntries,
+  unexpectedNames,
 } from "./directory_steps.ts";
 import { checkFileAccess } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
@@ -368,6 +371,12 @@ export async function inspectDirectory(
     const hasBootstrapFile = names.includes(BOOTSTRAP_FILE);
     return { hasIdentity, mark, hasBootstrapFile, hadCustomLog: names.includes(CUSTOM_LOG_MARK) };
   }
+  if (await areEmptySubdirectories(files, path, others)) {
+    throw new BadDataError(
+      `Cannot use "${path}" as a new data directory: it already contains "${others[0]}"`,
+      [`remove "${path}/${others[0]}", which the node creates itself`, ONE_FILE_SYSTEM_FIX],
+    );
+  }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(
       `Cannot use "${path}": its file "identity" is missing`,
@@ -379,6 +388,20 @@ export async function inspectDirectory(
     `Cannot use "${path}" as a data directory: it is not empty (it contains "${others[0]}")`,
     ["specify a directory that is empty or does not exist yet"],
   );
+}
+
+/** True if `names` are only unused folders such as `log/`, for example newly mounted disks. */
+async function areEmptySubdirectories(
+  files: FileSystem,
+  path: string,
+  names: readonly string[],
+): Promise<boolean> {
+  for (const name of names) {
+    if (!SUBDIRECTORIES.some((one) => one === name)) return false;
+    const inside = await files.readDirectory(`${path}/${name}`).catch(() => null);
+    if (inside === null || unexpectedNames(inside).length > 0) return false;
+  }
+  return true;
 }
 
 async function initializeDirectory(

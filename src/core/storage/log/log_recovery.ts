@@ -34,11 +34,16 @@
  *
  * @module
  */
-import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
+import { DAMAGED_DIRECTORY_FIX, ONE_FILE_SYSTEM_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
-import { BadDataError } from "../../../base/errors.ts";
+import { BadDataError, StorageError } from "../../../base/errors.ts";
 import { ENTRY_BYTES_MAX, UNIT_BYTES_MAX } from "../../../base/limits.ts";
-import type { File, Runtime } from "../../../base/runtime/runtime.ts";
+import {
+  type File,
+  FileError,
+  type FileSystem,
+  type Runtime,
+} from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import { newerFormatError } from "../storage_errors.ts";
 import { rewriteFile, zeroFile } from "../sync_file.ts";
@@ -234,6 +239,7 @@ export async function openLogFiles(
   // needed because the renames of a killed process may not be durable yet.
   await files.makeDirectory(logDirectory);
   await files.makeDirectory(spareDirectory);
+  if (!isNew) await checkSameFileSystem(files, path);
   for (const directory of [path, logDirectory, spareDirectory]) {
     await files.syncDirectory(directory);
   }
@@ -263,11 +269,30 @@ export async function openLogFiles(
   return { store, segments: [segment], recovery: new RecoveredEntries(firstIndex!).recovery(0) };
 }
 
+/**
+ * Throws a StorageError if a spare segment cannot be renamed into the log, which would stop the node
+ * at its next segment. Only a real rename shows this: a bind mount or a project quota also prevents
+ * it, although the device is the same. Ignores other errors, so that a node starts on a full disk.
+ */
+async function checkSameFileSystem(files: FileSystem, path: string): Promise<void> {
+  // No real spare has the number 0. If a crash leaves the file, the next start removes it.
+  const [from, to] = [`${path}/spare/0.spare`, `${path}/log/0.spare`];
+  await files.open(from, "write").then((file) => file.close()).catch(() => {});
+  const failure = await files.rename(from, to).then(() => null, (error: unknown) => error);
+  await files.remove(failure === null ? to : from).catch(() => {});
+  if (!(failure instanceof FileError && failure.code === "EXDEV")) return;
+  throw new StorageError(
+    `Cannot use "${path}": its folders "log" and "spare" are on different file systems or ` +
+      "mounts, so the node cannot move new segments into the log",
+    { fix: [ONE_FILE_SYSTEM_FIX] },
+  );
+}
+
 export async function createLog(
   runtime: Runtime,
   options: OpenLogFilesOptions & { readonly firstIndex: Index },
 ): Promise<void> {
-  const { store, segments } = await openLogFiles(runtime, options);
+  const { store, segments } = await openLogFiles(runtime, { ...options, isNew: true });
   assert(segments.length === 1, () => `the new log has ${segments.length} segments, expected 1`);
   for (const segment of segments) await segment.closeWhenUnused();
   await store.spares.close();
