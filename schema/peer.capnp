@@ -681,7 +681,7 @@ struct SignOfLife {
   # 0: the space is unknown, or the sender is an older release.
 
   # The fields below fill a third word. The sender omits that word unless it knows a member whose
-  # leader priority is not normal.
+  # leader priority is not normal, or it is overdrawn.
 
   leaderPriority @4 :UInt16;
   # The sender's --leader-priority. 0: normal. 1: low. 2: high. A receiver treats any other value
@@ -692,4 +692,8 @@ struct SignOfLife {
 
   declinesLeadership @6 :Bool;
   # True if the sender must not be made the leader because of its priority.
+
+  isOverdrawn @7 :Bool;
+  # True if the sender's log has taken the disk space of its next snapshot. False from an older
+  # release.
 }

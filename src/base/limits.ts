@@ -593,8 +593,6 @@ export const STATE_SAVE_INTERVAL_MS = 3_000;
 
 /** The pause between two checks of a persistent state machine's files. */
 export const STATE_VERIFY_INTERVAL_MS = 3_600_000;
-/** The disk of a persistent state machine counts as full if it has less free space than this. */
-export const STATE_FREE_BYTES_MIN: number = 16 * MIB;
 export const STATE_SPACE_CHECK_MS = 250;
 /** The pause between two attempts to write a test file, after a write has lacked space. */
 export const SPACE_PROBE_INTERVAL_MS = 3_000;
@@ -676,10 +674,28 @@ export const LOG_CHARACTERS_WAITING_MAX = 1 * MIB;
 /** Log segments that are retained although a snapshot covers them. */
 export const TRAILING_BYTES_DEFAULT = 64 * MIB;
 
-/** After applying this many bytes, a node checks that the next snapshot fits on the disk. */
+// The margins of disk space, ordered by size. core/driver/space_plan.ts has the rules.
+
+/** A node does not try to free less scratch than this, and does not count it as available. */
+export const SCRATCH_BYTES_MIN: number = MIB;
+/** After a snapshot has run out of space, it counts as this much larger. */
+export const FAILED_SNAPSHOT_MARGIN_BYTES: number = 4 * MIB;
+/** A node checks its disk after this many applied bytes, or this much growth of a database. */
 export const SPACE_CHECK_BYTES = 8 * MIB;
-/** A snapshot must leave this much disk space free, so that the log can grow meanwhile. */
+/** With less free space, the disk of a persistent state machine counts as full. */
+export const STATE_FREE_BYTES_MIN: number = 16 * MIB;
+/** The log leaves this much beside the next snapshot, for the growth of the state and of scratch. */
 export const SPACE_RESERVE_BYTES = 32 * MIB;
+/** With less free space, a node closes the readers of replaced snapshots. */
+export const READER_MARGIN_BYTES: number = 64 * MIB;
+/** A rebuild needs this much beside the state, for the space probe and the first writes. */
+export const REBUILD_MARGIN_BYTES: number = 64 * MIB;
+/** With less free space, a SQL statement fails if it has used half of the free space. */
+export const STATEMENT_FREE_BYTES_MIN: number = 96 * MIB;
+/** Space is low, and snapshots start early, unless the log can grow by up to this during one. */
+export const LOG_GROWTH_BYTES_MAX: number = 128 * MIB;
+/** The size limit of a SQL database leaves this much for the WAL, the journal and the log. */
+export const DATABASE_RESERVE_BYTES: number = 128 * MIB;
 
 /** No legitimate certificate chain is longer. */
 export const CHAIN_CERTIFICATES_MAX = 10;

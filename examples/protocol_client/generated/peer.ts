@@ -877,6 +877,8 @@ export class SignOfLife extends __S {
     setConnectedVoters(value: number): void { __S.setUint16(18, value, this); }
     getDeclinesLeadership(): boolean { return __S.getBit(160, this); }
     setDeclinesLeadership(value: boolean): void { __S.setBit(160, value, this); }
+    getIsOverdrawn(): boolean { return __S.getBit(161, this); }
+    setIsOverdrawn(value: boolean): void { __S.setBit(161, value, this); }
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }
 Hello._Recoveries = capnp.CompositeList(Recovery);

@@ -452,6 +452,13 @@ export interface FileSystem {
   /** Returns the free space in bytes on the file system of `path`, or null if it is unknown. */
   freeBytes(path: string): Promise<number | null>;
   /**
+   * Returns the free space that the file system of `path` would have without any file, or null if
+   * it is unknown. Blocks that are reserved for root do not count.
+   *
+   * @ignore
+   */
+  capacityBytes?(path: string): Promise<number | null>;
+  /**
    * Resolves to true if the file system of `path` is known to have no free inodes. Never rejects.
    *
    * @ignore

@@ -62,7 +62,7 @@ import { stepTransferLeadership, stepTransferTimer } from "./leadership_transfer
 import type { IndexedConfiguration } from "./membership.ts";
 import { isCaughtUp, isUp, maybeUpgrade, stepChangeMembership } from "./membership_change.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
-import { stepPropose } from "./own_entries.ts";
+import { isOutOfSpace, stepPropose } from "./own_entries.ts";
 import {
   receiveAppendEntriesResponse,
   replicate,
@@ -154,6 +154,11 @@ export class Consensus {
 
   get isLeader(): boolean {
     return this.#state.role === "leader";
+  }
+
+  /** True if this node leads, and would refuse a command for lack of space. */
+  get isOutOfSpace(): boolean {
+    return this.isLeader && isOutOfSpace(this.#state);
   }
 
   get term(): Term {

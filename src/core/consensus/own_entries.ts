@@ -57,7 +57,8 @@ function proposalRefusalReason(
   return isTooMuch ? "overloaded" : null;
 }
 
-function isOutOfSpace(state: ConsensusState): boolean {
+/** True if this leader, or too many of its voters, cannot store more commands. */
+export function isOutOfSpace(state: ConsensusState): boolean {
   if (state.health.storageFull) return true;
   const { configuration } = state.membership.latest;
   if (!configuration.voters.some(({ id }) => isFollowerOutOfSpace(state, id))) return false;

@@ -37,10 +37,12 @@ import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop, type StateCheck } from "./apply/apply_loop.ts";
 import { snapshotPosition } from "./apply/restore_state.ts";
 import type { Note } from "../../base/note_codes.ts";
+import { RESTRICTED_NOTE } from "./space_messages.ts";
 import { SpaceProbe } from "./space_probe.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
 import { type CheckOptions, ReplicaChecks } from "./checks/replica_checks.ts";
 import { ClusterClock } from "./cluster_clock.ts";
+import { DiskSpace } from "./disk_space.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
 import type { AppliedPosition, DriverView, Inbox } from "./inbox.ts";
@@ -60,6 +62,7 @@ import {
 } from "./requests/proposals.ts";
 import { type Query, Reads } from "./requests/reads.ts";
 import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
+import { SpaceAdmission } from "./requests/space_admission.ts";
 import { CommandStamper } from "./requests/stamper.ts";
 import { Watches } from "./requests/watches.ts";
 import { sendWitnessBase } from "./snapshots/base_sender.ts";
@@ -100,6 +103,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly leaderRequests: LeaderRequests;
   readonly watches: Watches;
   readonly clientShares: ClientShares;
+  readonly diskSpace: DiskSpace;
+  readonly spaceAdmission: SpaceAdmission;
   readonly admission: AdmissionControl;
   readonly spaceProbe: SpaceProbe;
   /** Null unless the state machine has migrations. */
@@ -183,7 +188,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       formatTooOldError: formatError,
       setApplyPaused,
     });
-    this.admission = new AdmissionControl(options, this, { leaderContact, clientShares });
+    this.diskSpace = new DiskSpace(options, this);
+    const space = this.spaceAdmission = new SpaceAdmission(options, this.diskSpace);
+    this.admission = new AdmissionControl(options, this, { leaderContact, clientShares, space });
     this.spaceProbe = new SpaceProbe(options, this, this.#stopController.signal);
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
     this.versionTrial = stamper !== null && gate.store.handlers?.hasMigrations
@@ -229,7 +236,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   /** Reports a lack of space that affects the state machine's files or the snapshots. */
   get spaceNotes(): Note[] {
-    return [...this.#stateKeeper?.notes ?? [], ...this.snapshotTaker.notes];
+    const { snapshotTaker, diskSpace } = this;
+    return [
+      ...this.#stateKeeper?.notes ?? [],
+      ...snapshotTaker.notes,
+      ...diskSpace.notes,
+      ...this.spaceAdmission.isRestricted ? [RESTRICTED_NOTE] : [],
+    ];
   }
 
   get readableIndex(): Index {
@@ -252,8 +265,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#options.log.watchShortage?.(() => this.#onDiskSpaceChanged());
     if (this.witness !== null) {
       this.snapshotTaker.stop();
+      this.diskSpace.stop();
       void this.witness.pollFreeSpace().then(() => this.logWriter.reportSpace());
     } else if (this.appliedIndex > 0) this.snapshotTaker.withholdLogStart();
+    this.diskSpace.start();
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
   }
@@ -295,6 +310,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       leaderContact.step(input);
       this.#notifySnapshotSender(input);
     }
+    this.spaceAdmission.update();
     if (reads.refusalError === null) this.versionTrial?.update();
     if (this.versionTrial?.holdsRequests) return;
     // More client requests may be about to arrive. Wait, so that they join the same batch.
@@ -311,7 +327,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     // waiting clients should receive an error instead.
     const mayHold = consensus.isLeader && !logWriter.isFull;
     if (!proposals.hasWaiting || (mayHold && logWriter.isSyncing)) return;
-    if (this.#backlog.shouldHoldProposals(mayHold)) return;
+    if (this.spaceAdmission.holdsCommands() || this.#backlog.shouldHoldProposals(mayHold)) return;
     if (!mayHold || !this.#turnSchedule.commandDelay.shouldWaitForMore(proposals)) {
       this.#stepProposals();
     }
@@ -548,6 +564,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#stateKeeper?.stop(failure);
     this.checks.stop(failure);
     this.snapshotTaker.stop();
+    this.diskSpace.stop();
     this.clusterClock.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
@@ -588,6 +605,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
     snapshotTaker.applied(position, checks.isRepairableByReplay);
+    this.diskSpace.applied(position.appliedBytes);
     this.#stateKeeper?.applied();
     checks.onApplied(position.index);
     this.applyLag?.applied();
@@ -614,6 +632,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     reads.applied();
     this.watches.applied();
     snapshotTaker.onRestored(position);
+    void this.diskSpace.check();
     this.checks.onRestored();
     this.applyLag?.applied();
     this.#options.node.applied();
@@ -697,15 +716,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   directoryChanged(loss: string | null): void {
     if (this.#stopped) return;
     this.logWriter.directoryChanged(loss);
-    // Free space now. After a long wait, the log only rarely retries creating its next segment.
-    if (loss === null) this.snapshotTaker.reclaimSpace();
+    if (loss === null) this.diskSpace.retryAllocation();
   }
 
   #onDiskSpaceChanged(): void {
     if (this.#stopped) return;
-    const { logWriter, snapshotTaker } = this;
-    logWriter.spaceChanged();
-    if (logWriter.isFull) snapshotTaker.reclaimSpace();
+    this.logWriter.spaceChanged();
+    void this.diskSpace.check();
   }
 
   #reportMembership(): void {

@@ -10,6 +10,7 @@
  */
 import { OverloadedError } from "../../base/errors.ts";
 import {
+  REBUILD_MARGIN_BYTES,
   SPACE_RETRY_MS,
   SPACE_RETRY_MS_MAX,
   STATE_FREE_BYTES_MIN,
@@ -29,6 +30,7 @@ import {
   isResourceShortage,
 } from "../storage/storage_errors.ts";
 import { formatSize } from "../config/units.ts";
+import type { DiskSpace } from "./disk_space.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { LogWriter } from "./log_writer.ts";
@@ -40,9 +42,6 @@ import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import { replayLog, snapshotPosition } from "./apply/restore_state.ts";
 
-/** For the test files of the space probe and the first writes after a rebuild. */
-const REBUILD_MARGIN_BYTES = 4 * STATE_FREE_BYTES_MIN;
-
 interface StateKeeperDriver {
   readonly applyLoop: ApplyLoop;
   readonly snapshotTaker: SnapshotTaker;
@@ -50,6 +49,7 @@ interface StateKeeperDriver {
   readonly proposals: Proposals;
   readonly logWriter: LogWriter;
   readonly spaceProbe: SpaceProbe;
+  readonly diskSpace: DiskSpace;
   readonly isLeader: boolean;
   transferLeadership(target: null): Promise<unknown>;
 }
@@ -130,7 +130,7 @@ export class StateKeeper {
    */
   async #monitorDiskSpace(): Promise<void> {
     const { clock } = this.#options;
-    const { logWriter, snapshotTaker } = this.#driver;
+    const { logWriter, diskSpace } = this.#driver;
     const { signal } = this.#stopController;
     for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
       const shortage = this.#findShortage(await this.#persistentState.freeBytes());
@@ -139,7 +139,7 @@ export class StateKeeper {
       logWriter.stateDiskShortage = shortage;
       if (wasShort === (shortage !== null)) continue;
       logWriter.spaceChanged();
-      if (shortage !== null) snapshotTaker.reclaimSpace();
+      if (shortage !== null) void diskSpace.check();
     }
   }
 

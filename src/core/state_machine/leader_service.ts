@@ -41,6 +41,8 @@ export interface LeaderHost {
    * the node comes from a copy of the library before 0.8.0.
    */
   isCurrentByLease?(): boolean;
+  /** Absent if the node comes from a copy of the library before 0.11.0. */
+  readonly diskSpace?: HostDiskSpace;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
   /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */
@@ -48,6 +50,18 @@ export interface LeaderHost {
   warn(message: string, event: string, fields?: Readonly<Record<string, string | number>>): void;
   /** Logs an administrative action or a denial that only the service can recognize. */
   audit(caller: ServiceCaller, action: string, outcome: "done" | "unknown" | "denied"): void;
+}
+
+/** The node's owner of disk space (driver/disk_space.ts), as a service uses it. */
+export interface HostDiskSpace {
+  /** Includes the replaced snapshots that the node can close. Infinity if it is unknown. */
+  freeBytes(): Promise<number>;
+  /** True while the node frees space. New writes should wait, because they could prevent that. */
+  isFreeingSpace(): boolean;
+  /** True if the leader must admit only writes that free space. */
+  isRestricted(): boolean;
+  /** After this has resolved, `isFreeingSpace` is true if a change of this size needs a snapshot first. */
+  prepareChange(bytes: number): Promise<void>;
 }
 
 export interface ServiceCaller {

@@ -40,6 +40,8 @@ export interface Store {
     & { readonly snapshotBytes: number | undefined };
   /** Lets the leader enforce the quota and the limit on leases. */
   readonly capacity: Hooks<"shortage" | "grantsLease" | "hasLease">;
+  /** Returns true for a command that a full quota would reject. Null if the store cannot tell. */
+  readonly addsData: ((command: Uint8Array) => boolean) | null;
   /** Keeps the state across restarts. */
   readonly files: PersistentStateMachine | null;
   /** Returns the delay between the first unsaved entry and the periodic save of `files`. */
@@ -53,8 +55,14 @@ export interface Store {
     readonly isFileBehind?: boolean;
     /** Set during an incomplete change that will shrink the file to this size. */
     readonly shrinkTargetBytes?: number | null;
+    /** The size of the pages of an incomplete change. */
+    readonly stagedBytes?: number;
     /** The size of a large change that is incomplete or not yet in the file. Otherwise 0. */
     readonly pendingChangeBytes?: number;
+    /** Returns the space that `releaseScratch` would free. It is negative if the file must grow. */
+    scratchBytes?(): Promise<number>;
+    /** Empties the WAL and the journal, which needs no snapshot. It may end SQLite's requests. */
+    releaseScratch?(): Promise<void>;
   } | null;
   /** The leader's service that turns calls into commands. */
   readonly calls: ServedMachine | null;
@@ -91,6 +99,7 @@ export const DEFAULT_PARTS: Omit<Store, "kind" | "machine"> = {
     snapshotBytes: undefined,
   },
   capacity: { shortage: () => null, grantsLease: () => false, hasLease: () => false },
+  addsData: null,
   files: null,
   saveIntervalMs: () => STATE_SAVE_INTERVAL_MS,
   keys: null,

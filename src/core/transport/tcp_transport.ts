@@ -73,7 +73,10 @@ export interface TcpTransportOptions {
   readonly handler: TransportHandler;
   readonly countsOf?: (peer: NodeId) => PeerCounts;
   /** Returns the values that the keepalives report. */
-  readonly ownState?: () => Pick<Keepalive, "acceptance" | "diskBytes" | "candidacy">;
+  readonly ownState?: () => Pick<
+    Keepalive,
+    "acceptance" | "diskBytes" | "candidacy" | "isOverdrawn"
+  >;
   /** Called after each round of keepalives, at least twice per election timeout. */
   readonly onKeepalivesSent?: () => void;
 }

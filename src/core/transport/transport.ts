@@ -16,6 +16,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { FrameDecoder } from "../wire/format/frame.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import type { PeerFrame, PeerPayload } from "../wire/messages/peer_codec.ts";
+import type { Keepalive } from "../wire/messages/peer_hot_codec.ts";
 
 export interface PeerAddress {
   readonly id: NodeId;
@@ -78,6 +79,8 @@ export interface SendWatcher {
 }
 
 export interface Transport {
+  /** Returns what the peer has reported in its latest keepalive, or null if it is not connected. */
+  stateOf?(peer: NodeId): Partial<Keepalive> | null;
   watcher?: SendWatcher | null;
   /** Sets the peers to stay connected to, and disconnects from all others. */
   setPeers(peers: readonly PeerAddress[]): void;

@@ -31,7 +31,7 @@ export class BackupService {
     this.#deps = deps;
   }
 
-  start({ consensus, gate, applyLoop, snapshotTaker }: DriverLoop): void {
+  start({ consensus, gate, applyLoop, diskSpace, snapshotTaker }: DriverLoop): void {
     const { directory: { identity }, logger, options, requests, signal } = this.#deps;
     if (options.backups === undefined || identity.isWitness === true) return;
     if (isDrillId(identity.clusterId)) {
@@ -62,7 +62,7 @@ export class BackupService {
       onRetired: (clusterId, index) =>
         void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
-      wouldEndangerTransfer: () => snapshotTaker.wouldEndangerTransfer(),
+      wouldEndangerTransfer: () => diskSpace.wouldEndangerTransfer(),
       changes: {
         hasDatabase: gate.store.database !== null,
         format: () => gate.format,

@@ -349,6 +349,12 @@ export class LeaderRunner {
       counters: this.#counters,
       isDrill: isDrillId(directory.identity.clusterId),
       pausesEffects: this.#pausesEffects,
+      diskSpace: {
+        freeBytes: () => driver.diskSpace.meter.freeBytes(),
+        isFreeingSpace: () => driver.diskSpace.isFreeingSpace,
+        isRestricted: () => driver.spaceAdmission.isRestricted,
+        prepareChange: (bytes) => driver.diskSpace.prepareChange(bytes),
+      },
       logTimeMs: () => driver.logTimeMs,
       version: () => driver.gate.activeVersion.version,
       deferDetached: (callback) =>

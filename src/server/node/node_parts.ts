@@ -143,6 +143,7 @@ function createMemberParts(
     ownState: () => ({
       acceptance: port.acceptance,
       diskBytes: later().usageMeter.diskBytes,
+      isOverdrawn: driver()?.diskSpace.isOverdrawn,
       candidacy: later().priorities.areInUse ? later().ownCandidacy.report : undefined,
     }),
     onKeepalivesSent: () => later().priorityTransfers.startIfNeeded(),

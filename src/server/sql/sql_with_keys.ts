@@ -37,6 +37,7 @@ import type {
   StateHash,
 } from "../../core/state_machine/state_machine.ts";
 import { BUILT_IN, type BuiltInParts, type Store } from "../../core/state_machine/store.ts";
+import { builtInParts } from "../../core/state_machine/store_adapter.ts";
 import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
 import { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
@@ -202,6 +203,7 @@ export class SqlWithKeys extends SqlMachine {
   #withKeyParts(sql: BuiltInParts): BuiltInParts {
     const keys = this.#keys;
     const liveSql = new LiveSql(this);
+    const addsKeys = builtInParts(keys)?.addsData;
     return {
       ...sql,
       original: { ...sql.original!, slices: this.#createSlices() },
@@ -230,6 +232,7 @@ export class SqlWithKeys extends SqlMachine {
           if (this.#areKeysOn) this.#keysToChange().renumber(index);
         },
       },
+      addsData: (command) => !hasSqlMagic(command) && addsKeys?.(command) === true,
       // The quota and the leases belong to the keys, so they do not concern page changes.
       capacity: {
         shortage: (command) => hasSqlMagic(command) ? null : keys.shortage(command),

@@ -80,6 +80,11 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
   );
 }
 
+/** True if a full store would reject the command. */
+export function addsData(data: KeyValueData, bytes: Uint8Array): boolean {
+  return commandGrowth(data, bytes) !== null;
+}
+
 function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
   return fullness === FULL ? Math.ceil(usedBytes - FULL_SHARE.until * quotaBytes) + 1 : 0;
 }

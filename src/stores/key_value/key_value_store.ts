@@ -74,7 +74,13 @@ import { KeyValueLeases } from "./key_value_leases.ts";
 import { encodeKeyValueStore, restoreKeyValueStore } from "./key_value_snapshot.ts";
 import { accessFault, encodeSettings, KeyValueSettings } from "./key_value_settings.ts";
 import { runKeyValueQuery } from "./key_value_queries.ts";
-import { quotaRefusal, type QuotaState, quotaState, storeBytes } from "./key_value_quota.ts";
+import {
+  addsData,
+  quotaRefusal,
+  type QuotaState,
+  quotaState,
+  storeBytes,
+} from "./key_value_quota.ts";
 import { KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
@@ -144,15 +150,20 @@ export class KeyValueStore implements HookedStateMachine {
       watches: this.watches,
       access: this.access,
     };
-    const prefetch = prototype.prepare.bind(this);
-    if (isOriginal) return { kind: "keyValue", keys: this, prefetch, original };
+    const parts: BuiltInParts = {
+      kind: "keyValue",
+      keys: this,
+      prefetch: prototype.prepare.bind(this),
+      addsData: (command) => addsData(this.#data, command),
+    };
+    if (isOriginal) return { ...parts, original };
     // A subclass may hide a hook with an unrelated field. The store's own hook then applies.
     const shortage = (command: Uint8Array): RefusedError | null =>
       typeof this.shortage === "function" ? null : prototype.shortage.call(this, command);
     const capacity = { ...DEFAULT_PARTS.capacity, shortage };
     const { access } = this.#ownHooks;
     const watches = (this.watches ?? null) === null ? null : this.#ownHooks.watches;
-    return { kind: "keyValue", keys: this, prefetch, capacity, access, watches };
+    return { ...parts, capacity, access, watches };
   }
 
   #reportRulesChanged(): void {

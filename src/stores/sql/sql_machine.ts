@@ -26,9 +26,6 @@ import {
   LIBRARY_COPY,
 } from "../../core/state_machine/store.ts";
 
-/** A shortage at fewer consecutive measurements can be the end of a snapshot or a large change. */
-const SHORTAGES_MIN = 3;
-
 /** More than ordinary writes leave unflushed between two checkpoints. */
 const PENDING_CHANGE_BYTES_MIN = 48 * 1024 * 1024;
 
@@ -40,7 +37,15 @@ function partsOf(machine: SqlMachine): BuiltInParts {
     },
   };
   const original = { machine, files: machine, snapshots };
-  return { kind: "sql", libraryCopy: LIBRARY_COPY, database: machine, calls: machine, original };
+  return {
+    kind: "sql",
+    libraryCopy: LIBRARY_COPY,
+    database: machine,
+    calls: machine,
+    // The leader's service checks a change itself, before it proposes the first part.
+    addsData: () => false,
+    original,
+  };
 }
 
 export class SqlMachine extends PageMachine implements ServedMachine {
@@ -54,8 +59,6 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   /** The disk of this server, and the smallest disk that a quorum needs. */
   #diskBytes = { own: Infinity, quorum: Infinity };
   #disk = { free: Infinity, largest: 0 };
-  /** The number of consecutive measurements at which a snapshot would not have fitted. */
-  #snapshotShortages = 0;
 
   constructor(startProcess: StartSqlProcess, limits: StoreLimits) {
     super();
@@ -109,23 +112,12 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     const isFilling = this.#disk.free < Math.min(this.#disk.largest / 10, 2 ** 30);
     const message = `only ${formatSize(this.#disk.free)} of the disk is free`;
     if (isFilling && low.length === 0) low.push({ code: "disk_low", message });
-    if (this.#snapshotShortages >= SHORTAGES_MIN && low.length === 0) {
-      const need = `a snapshot needs ${
-        formatSize(this.databaseBytes)
-      }, so writes will fill the disk`;
-      const fix = "repeat an interrupted VACUUM or import soon, or enlarge the disk";
-      low.push({ code: "disk_low", message: `${message}, and ${need}; ${fix}` });
-    }
     return [...full, ...near, ...low];
   }
 
   disksMeasured(ownBytes: number, quorumBytes: number, free?: number | null): Promise<void> {
     this.#disk = { free: free ?? Infinity, largest: Math.max(this.#disk.largest, ownBytes) };
     this.#diskBytes = { own: ownBytes, quorum: quorumBytes };
-    // A change that shrinks the database may use the space of the next snapshot. If that change is
-    // interrupted, the log keeps its parts, and cannot be compacted.
-    const lacksSpace = this.#disk.free < this.databaseBytes && !this.hasRunningSnapshot;
-    this.#snapshotShortages = lacksSpace ? this.#snapshotShortages + 1 : 0;
     return this.shrinkFile();
   }
 

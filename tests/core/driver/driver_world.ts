@@ -318,7 +318,8 @@ export class DriverWorld {
 
   /** A read-only store is enough, because the tests write too few entries to trigger a snapshot. */
   #snapshots(): SnapshotStore {
-    return { latest: null, state: () => this.snapshotState() } as unknown as SnapshotStore;
+    const store = { latest: null, state: () => this.snapshotState(), freeBytes: async () => null };
+    return store as unknown as SnapshotStore;
   }
 
   #recordingLog(): Log {

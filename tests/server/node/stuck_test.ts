@@ -150,7 +150,7 @@ describe("a node that cannot apply an entry", () => {
     await world.send("double");
     await world.pass(5_000);
     await world.deploy(1, unversioned(1));
-    assert.match(ownAlarm(world, 1), /have got past that entry.*rejoin/);
+    await world.until(() => /have got past that entry.*rejoin/.test(ownAlarm(world, 1)));
     for (const id of [2, 3]) await world.deploy(id, unversioned(1));
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });

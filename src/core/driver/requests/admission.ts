@@ -33,9 +33,11 @@ import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
+import { overdrawnError } from "../space_messages.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
+import type { SpaceAdmission } from "./space_admission.ts";
 import { describeUpgradeWait } from "./upgrade_advice.ts";
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
@@ -47,6 +49,7 @@ type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports
 interface AdmissionParts {
   readonly leaderContact: LeaderContact;
   readonly clientShares: ClientShares;
+  readonly space: Pick<SpaceAdmission, "isRestricted">;
 }
 
 export class AdmissionControl {
@@ -56,16 +59,18 @@ export class AdmissionControl {
   readonly #driver: DriverView;
   readonly #leaderContact: LeaderContact;
   readonly #clientShares: ClientShares;
+  readonly #space: AdmissionParts["space"];
 
   constructor(
     options: AdmissionOptions,
     driver: DriverView,
-    { leaderContact, clientShares }: AdmissionParts,
+    { leaderContact, clientShares, space }: AdmissionParts,
   ) {
     this.#options = options;
     this.#driver = driver;
     this.#leaderContact = leaderContact;
     this.#clientShares = clientShares;
+    this.#space = space;
   }
 
   /** Returns the proposal to queue, or the error that rejects it. */
@@ -168,7 +173,10 @@ export class AdmissionControl {
 
   #quotaError({ commandId, command }: Proposal): RaftError | null {
     const { gate, limitReports } = this.#options;
-    const error = gate.capacityError(commandId, command);
+    const isRestricted = this.#space.isRestricted && gate.addsData(commandId, command);
+    const error = isRestricted
+      ? overdrawnError(gate.store.database !== null)
+      : gate.capacityError(commandId, command);
     if (error === null) return null;
     // The command may be a retry that a previous leader has already appended. It would then be
     // applied, so a definite rejection would be wrong.

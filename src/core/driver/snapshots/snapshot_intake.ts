@@ -17,13 +17,16 @@ import type {
   SnapshotStore,
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
-import type { NodeId } from "../../../base/types.ts";
+import type { Index, NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { SnapshotFaults } from "./snapshot_faults.ts";
 
 type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger"> & {
-  readonly snapshots: Pick<SnapshotStore, "receive"> & Partial<Pick<SnapshotStore, "latest">>;
+  readonly snapshots:
+    & Pick<SnapshotStore, "receive">
+    & Partial<Pick<SnapshotStore, "latest" | "removeReception">>;
+  readonly log?: { readonly lastIndex: Index };
   readonly consensus?: { readonly isWitness: boolean };
 };
 
@@ -36,23 +39,43 @@ export interface ReceivedSnapshot {
   readonly startMs: number;
 }
 
+type IntakeDriver = Inbox & DriverView & {
+  readonly diskSpace?: { makeRoomToReceive(bytes: number): Promise<void> };
+};
+
 type Faults = Pick<SnapshotFaults, "recordReceived" | "recordReceiveFailure">;
 
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
-  readonly #driver: Inbox & DriverView;
+  readonly #driver: IntakeDriver;
   readonly #faults: Faults;
   #chunkQueue: SnapshotChunk[] = [];
   #queuedBytes = 0;
   #receiver: SnapshotReceiver | null = null;
   #receptionStartMs = 0;
+  /** The end of the log at the last chunk or at the start. Null after the chunks were discarded. */
+  #lastIndexAtChunk: Index | null;
   #isBusy = false;
   #stopped = false;
 
-  constructor(options: SnapshotIntakeOptions, driver: Inbox & DriverView, faults: Faults) {
+  constructor(options: SnapshotIntakeOptions, driver: IntakeDriver, faults: Faults) {
     this.#options = options;
     this.#driver = driver;
     this.#faults = faults;
+    this.#lastIndexAtChunk = options.log?.lastIndex ?? null;
+  }
+
+  get isReceiving(): boolean {
+    return this.#receiver !== null;
+  }
+
+  /** Deletes a partly received snapshot if the node receives entries again, as from a new leader. */
+  async discardIfAbandoned(): Promise<void> {
+    const { log, snapshots } = this.#options;
+    const hasNewEntries = (log?.lastIndex ?? 0) > (this.#lastIndexAtChunk ?? Infinity);
+    if (!hasNewEntries || this.#isBusy) return;
+    this.#receiver = this.#lastIndexAtChunk = null;
+    await snapshots.removeReception?.();
   }
 
   enqueue(chunk: SnapshotChunk): void {
@@ -91,6 +114,7 @@ export class SnapshotIntake {
         this.#receiver = null;
         if (this.#stopped) break;
         this.#faults.recordReceiveFailure(error);
+        void this.#driver.diskSpace?.makeRoomToReceive(chunk.request.totalBytes);
         this.#respond(chunk, "refused", 0);
       }
     }
@@ -99,6 +123,7 @@ export class SnapshotIntake {
 
   async #storeChunk(chunk: SnapshotChunk): Promise<void> {
     const { snapshotId, totalBytes, offset, data } = chunk.request;
+    this.#lastIndexAtChunk = this.#options.log?.lastIndex ?? null;
     if (this.#receiver?.snapshotId !== snapshotId) {
       this.#receiver = null;
       this.#receiver = await this.#beginReception(chunk);

@@ -14,11 +14,7 @@
  * versions of the changed pages, and be outdated at once. A request, a lack of disk space, or twice
  * the usual log beside that change still starts a snapshot.
  *
- * If disk space is low, the node first takes the steps that need no space. It deletes older
- * snapshots, and compacts the log up to the newest durable snapshot. It then takes the next
- * snapshot early, while that still fits. The log always leaves enough space for the next snapshot,
- * even if it must briefly reject writes to do so. A replaced snapshot that is still being read
- * counts as free space, because its readers can be closed (open_readers.ts).
+ * If disk space is low, disk_space.ts starts snapshots early.
  *
  * A failed snapshot, for example because of a full disk or an exception in the state machine, is
  * harmless. The log stays unchanged, the error is logged, and the node retries later.
@@ -33,15 +29,13 @@ import {
   SNAPSHOT_BYTES_LARGE,
   SNAPSHOT_EVERY_DEFAULT,
   SNAPSHOT_REPLAY_MS,
-  SPACE_CHECK_BYTES,
-  SPACE_RESERVE_BYTES,
+  SPACE_RETRY_MS,
   TRAILING_BYTES_DEFAULT,
   TRAILING_ENTRIES_DEFAULT,
 } from "../../../base/limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { NoInodesError, randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { historyWithin, type RetainedHistory } from "../../storage/snapshots/older_snapshots.ts";
-import { READER_MARGIN_BYTES } from "../../storage/snapshots/open_readers.ts";
 import { openStreamedSnapshot } from "../../storage/snapshots/streamed_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type {
@@ -59,10 +53,8 @@ import type { Note } from "../../../base/note_codes.ts";
 import { HIDDEN_LIMIT, type SpaceProbe } from "../space_probe.ts";
 import { findDiskFullError } from "../../storage/storage_errors.ts";
 
-/** The maximum expected growth of the log while a snapshot is being written. */
-const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
-
-const RETRY_AFTER_MS = 60_000;
+/** The delay after a failed snapshot doubles from `SPACE_RETRY_MS` up to this. */
+const RETRY_MS_MAX = 60_000;
 
 /** How often a postponed snapshot checks whether the large change is still pending. */
 const CHANGE_RECHECK_MS = 500;
@@ -95,9 +87,18 @@ const REPLAY_PER_SNAPSHOT_COST = 10;
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
 type TakerDriver = Inbox & DriverView & {
-  readonly spaceProbe: Pick<SpaceProbe, "start" | "cause" | "failure">;
+  readonly spaceProbe: Pick<SpaceProbe, "start" | "cause">;
+  readonly diskSpace: {
+    check(): Promise<void>;
+    updateReserve(): void;
+    track(chunks: StateChunks, running: RunningSnapshot): StateChunks;
+    prepareSnapshot(): Promise<void> | null;
+  };
   recheckSnapshot(): void;
 };
+
+/** A snapshot that is being written. `bytes` is an upper bound on its size. */
+type RunningSnapshot = { readonly bytes: number; writtenBytes: number };
 
 interface SnapshotWaiter {
   readonly resolve: (snapshot: StoredSnapshot) => void;
@@ -116,6 +117,9 @@ interface LastSnapshotBaseline {
 export class SnapshotTaker {
   /** Compaction treats the archive like a slow follower that needs the entries from this index on. */
   firstUnarchivedIndex: () => Index = () => Infinity;
+  running: RunningSnapshot | null = null;
+  /** Describes the last attempt if it has failed, and counts the failures in a row. */
+  failure: { count: number; lacksSpace: boolean; writtenBytes: number } | null = null;
   readonly #options: SnapshotTakerOptions;
   readonly #driver: TakerDriver;
   readonly #everyEntries: number;
@@ -138,29 +142,17 @@ export class SnapshotTaker {
   /** Set after the node has become stuck. */
   #stuckError: Error | null = null;
   #unusableSnapshot: StoredSnapshot | null = null;
-  /** The value of `appliedBytes` at the last check of free disk space. */
-  #appliedBytesAtSpaceCheck = 0;
   /** The largest size of a database since the last snapshot began, even if that has failed. */
   #peakStateBytes = 0;
-  /**
-   * Set when a change begins to shrink the database. The log then reserves space only for the
-   * smaller snapshot. If that change is interrupted, the full reserve may no longer fit, and would
-   * block the retry. This field is therefore cleared only after the full reserve fits again.
-   */
-  #shrink: { readonly targetBytes: number; readonly appliedBytesAtStart: number } | null = null;
   /** The last value of `appliedBytes` at which no large change was pending. */
   #appliedBytesBeforeChange = 0;
-  #isReclaiming = false;
   #notBeforeMs = -Infinity;
-  #spaceRecheckTimer: TimerHandle | null = null;
   #changeRecheckTimer: TimerHandle | null = null;
   /** The index at which a large change first postponed the next snapshot. */
   #postponedAtIndex: Index | null = null;
-  /** The last time that a snapshot was considered while the disk was too full for the log. */
-  #diskFullAttemptAtMs = -Infinity;
   /** The callers that need a snapshot that starts after their request. */
   #waiters: SnapshotWaiter[] = [];
-  readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
+  readonly #counts = { taken: 0, takenSeconds: 0, failed: 0 };
 
   constructor(options: SnapshotTakerOptions, driver: TakerDriver) {
     this.#options = options;
@@ -185,11 +177,10 @@ export class SnapshotTaker {
     const index = options.snapshots.latest?.meta.lastIncludedIndex ?? 0;
     const atSnapshot = options.persistent && { index, appliedBytes: 0 };
     this.#lastBaseline = this.#baselineAt({ ...this.#appliedPosition, ...atSnapshot });
-    this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
   }
 
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
-    return { ...this.#counts };
+    return { ...this.#counts, lastFailed: this.failure !== null };
   }
 
   get notes(): Note[] {
@@ -221,8 +212,7 @@ export class SnapshotTaker {
   applied(position: AppliedPosition, awaitsReplay = false): void {
     this.#appliedPosition = position;
     if (this.#options.gate.store.database !== null) {
-      this.#peakStateBytes = Math.max(this.#peakStateBytes, this.#nextSnapshotBytes);
-      this.#noteShrink();
+      this.#peakStateBytes = Math.max(this.#peakStateBytes, this.nextBytes());
       if (this.#pendingChangeBytes === 0) this.#appliedBytesBeforeChange = position.appliedBytes;
     }
     this.#beginForWaiters();
@@ -234,20 +224,45 @@ export class SnapshotTaker {
       this.#postponedAtIndex ??= position.index;
       this.#recheckChangeLater();
     }
-    if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
-      this.reclaimSpace();
-    }
   }
 
-  /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
-  reclaimSpace(): void {
-    const { log, snapshots: { readers } } = this.#options;
-    // A quota does not show in the free space, which the readers check themselves.
-    if (log.shortage?.isDisk || this.#driver.spaceProbe.failure) void readers?.closeReplaced();
-    if (this.#isReclaiming || this.#isStopped || this.#driver.isRestoring) return;
-    this.#isReclaiming = true;
-    this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
-    void this.#reclaimDiskSpace().finally(() => this.#isReclaiming = false);
+  get hasNewEntries(): boolean {
+    return this.#appliedPosition.index > this.#lastBaseline.index;
+  }
+
+  /** True if a database has shrunk so much that a snapshot is due, whatever has failed before. */
+  get hasShrunk(): boolean {
+    return this.#hasShrunkFrom(this.#peakStateBytes);
+  }
+
+  /** Excludes the parts of an incomplete change, because a snapshot would store their pages. */
+  get freeableLogBytes(): number {
+    const withoutChange = this.#appliedPosition.appliedBytes - this.#pendingChangeBytes;
+    return Math.max(this.#appliedBytesBeforeChange, withoutChange) -
+      this.#lastBaseline.appliedBytes;
+  }
+
+  /**
+   * Returns an upper bound on the size of a snapshot after `moreBytes` of further entries. It assumes
+   * that every applied byte has added state. A database reports its exact size.
+   */
+  nextBytes(moreBytes = 0): number {
+    const { store: { database }, snapshotBytes } = this.#options.gate;
+    if (database !== null && snapshotBytes !== null) return snapshotBytes;
+    const { appliedBytes, stateBytes } = this.#lastBaseline;
+    const bytes = stateBytes + this.#appliedPosition.appliedBytes - appliedBytes;
+    return Math.min(bytes, snapshotBytes ?? Infinity) + moreBytes;
+  }
+
+  /** Starts a snapshot that is not due yet, if one can start now. */
+  beginEarly(): void {
+    const isDelayed = this.#options.clock.nowMs() < this.#notBeforeMs && !this.hasShrunk;
+    if (this.#canBegin && !isDelayed) this.#beginSnapshot();
+  }
+
+  /** Ends the delay after a failure. */
+  endDelay(): void {
+    this.#notBeforeMs = -Infinity;
   }
 
   onRestored(position: AppliedPosition): void {
@@ -281,20 +296,8 @@ export class SnapshotTaker {
       const message = "Cannot take a snapshot because no log entry has been applied yet";
       return Promise.reject(new InvalidRequestError(message));
     }
-    return this.#waitForNextSnapshot();
-  }
-
-  /**
-   * True if `trigger` would replace a snapshot during a transfer that is advancing, and the disk
-   * cannot hold both snapshots beside the space for the following one.
-   */
-  async wouldEndangerTransfer(): Promise<boolean> {
-    const { snapshots } = this.#options;
-    const isCurrent =
-      (snapshots.latest?.meta.lastIncludedIndex ?? 0) >= this.#appliedPosition.index;
-    if (isCurrent || !snapshots.readers?.isAdvancing) return false;
-    const freeBytes = await snapshots.freeBytes() ?? Infinity;
-    return freeBytes < 2 * this.#nextSnapshotBytes + READER_MARGIN_BYTES;
+    const preparing = this.#driver.diskSpace.prepareSnapshot();
+    return preparing === null ? this.takeAnother() : preparing.then(() => this.takeAnother());
   }
 
   /** Takes a snapshot even if no entry has been applied since the last one. */
@@ -324,14 +327,12 @@ export class SnapshotTaker {
    * needs a snapshot from after it joined, so that it replays no earlier command.
    */
   awaitsSnapshot(learner: Member | undefined): boolean {
-    const { clock, gate, snapshots: { latest } } = this.#options;
+    const { gate, snapshots: { latest } } = this.#options;
     const isListedIn = (state?: { readonly configuration: Configuration } | null): boolean =>
       !!state &&
       (!learner || memberOf(state.configuration, learner.id)?.instanceId === learner.instanceId);
     if (gate.store.stamping === null || isListedIn(latest?.meta)) return false;
-    const canBegin = !this.#isTaking && !this.#isStopped && this.#driver.readableIndex >= 0 &&
-      clock.nowMs() >= this.#notBeforeMs;
-    if (canBegin && isListedIn(this.#appliedPosition.configuration)) this.#beginSnapshot();
+    if (isListedIn(this.#appliedPosition.configuration)) this.beginEarly();
     return true;
   }
 
@@ -375,7 +376,6 @@ export class SnapshotTaker {
   /** A write in progress ends when the snapshot store closes. */
   stop(): void {
     this.#isStopped = true;
-    if (this.#spaceRecheckTimer !== null) this.#options.clock.clearTimer(this.#spaceRecheckTimer);
     if (this.#changeRecheckTimer !== null) this.#options.clock.clearTimer(this.#changeRecheckTimer);
     for (const { reject } of this.#waiters.splice(0)) reject(stoppingError());
   }
@@ -397,7 +397,7 @@ export class SnapshotTaker {
   }
 
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
-    if (this.#hasShrunkFrom(this.#peakStateBytes)) return true;
+    if (this.hasShrunk) return true;
     const last = this.#lastBaseline;
     const hasShrunk = this.#hasShrunkFrom(last.stateBytes);
     const isLong = this.#isLogLong(index - last.index, appliedBytes - last.appliedBytes);
@@ -434,28 +434,15 @@ export class SnapshotTaker {
   /** After `VACUUM` or a refused import, the old snapshot and the log still occupy the freed space. */
   #hasShrunkFrom(bytes: number): boolean {
     return this.#options.gate.store.database !== null &&
-      bytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
+      bytes > 2 * this.nextBytes() + SNAPSHOT_BYTES_LARGE;
   }
 
   get #pendingChangeBytes(): number {
     return this.#options.gate.store.database?.pendingChangeBytes ?? 0;
   }
 
-  get #shrinkTargetBytes(): number | null {
-    return this.#options.gate.store.database?.shrinkTargetBytes ?? null;
-  }
-
-  /** Lowers the log's reserve as soon as a change begins to shrink the database. */
-  #noteShrink(): void {
-    const targetBytes = this.#shrinkTargetBytes;
-    if (targetBytes === null || targetBytes === this.#shrink?.targetBytes) return;
-    this.#shrink = { targetBytes, appliedBytesAtStart: this.#appliedPosition.appliedBytes };
-    this.#reserveNextSnapshot();
-  }
-
-  #reserveNextSnapshot(): void {
-    const bytes = Math.min(this.#laterSnapshotBytes, this.#shrink?.targetBytes ?? Infinity);
-    if (!this.#isTaking) this.#keepFree(bytes);
+  get #canBegin(): boolean {
+    return !this.#isTaking && !this.#isStopped && this.#driver.readableIndex >= 0;
   }
 
   #isReplaySlow(applyMs: number): boolean {
@@ -479,159 +466,26 @@ export class SnapshotTaker {
     return grownBytes >= apart;
   }
 
-  async #reclaimDiskSpace(): Promise<void> {
-    const { log, snapshots: store } = this.#options;
-    if (this.#shrink !== null) {
-      const freeBytes = await this.#availableBytes() ?? Infinity;
-      const fitsReserve = freeBytes >= this.#laterSnapshotBytes + SPACE_RESERVE_BYTES;
-      if (fitsReserve && this.#shrinkTargetBytes === null) this.#shrink = null;
-    }
-    this.#reserveNextSnapshot();
-    const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
-    // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
-    const covered = Math.min(latestIndex, this.#appliedPosition.index, log.lastIndex);
-    if (store.older?.length && this.#isSpaceLow(await this.#availableBytes())) {
-      await store.removeOlder?.();
-    }
-    // Remove the entries that healthy followers still need only as a last resort, because those
-    // followers would then need a snapshot.
-    for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
-      if (!this.#isSpaceLow(await this.#availableBytes())) return;
-      await this.#truncateLogPrefix(index);
-    }
-    const freeBytes = await this.#availableBytes();
-    if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
-    if (this.#driver.readableIndex < 0) {
-      // An entry is only partly applied. Check the disk space again after it completes.
-      this.#appliedBytesAtSpaceCheck = -Infinity;
-      return;
-    }
-    if (!this.#isSpaceLow(freeBytes)) return;
-    if (this.#wouldFreeSpace(freeBytes)) this.#beginSnapshot();
-    else if (log.shortage?.isDisk === true || this.#counts.lastFailed) this.#recheckLater();
-    else if (this.#pendingChangeBytes > 0) this.#recheckLater(CHANGE_RECHECK_MS);
-  }
-
-  /** Returns the free space, including the replaced snapshots that are still open. */
-  async #availableBytes(): Promise<number | null> {
-    const { snapshots } = this.#options;
-    const freeBytes = await snapshots.freeBytes();
-    return freeBytes === null ? null : freeBytes + (snapshots.readers?.replacedBytes ?? 0);
-  }
-
-  /** Makes the log leave `bytes` available. */
-  #keepFree(bytes: number): void {
-    const { log, snapshots: { readers } } = this.#options;
-    log.keepFree?.(Math.max(0, bytes - (readers?.replacedBytes ?? 0)));
-  }
-
-  /** No entry triggers another check on a full disk, in a paused import, or after a flush. */
-  #recheckLater(delayMs: number = RETRY_AFTER_MS): void {
-    this.#spaceRecheckTimer ??= this.#options.clock.setTimer(() => {
-      this.#spaceRecheckTimer = null;
-      this.reclaimSpace();
-    }, delayMs);
-  }
-
-  /** True if the log may soon use up the disk space that the next snapshot needs. */
-  #isSpaceLow(freeBytes: number | null): boolean {
-    if (this.#options.log.shortage?.isDisk === true) return true;
-    const growthBytes = SPACE_RESERVE_BYTES +
-      Math.min(this.#nextSnapshotBytes, LOG_GROWTH_BYTES_MAX);
-    return freeBytes !== null &&
-      freeBytes < this.#bytesToKeepFree(this.#nextSnapshotBytes) + growthBytes;
-  }
-
-  /** True if a snapshot would fit on the disk, and would allow enough compaction. */
-  #wouldFreeSpace(freeBytes: number | null): boolean {
-    const { clock, log, snapshots: store } = this.#options;
-    const latestBytes = store.latest?.totalBytes ?? 0;
-    const { index, appliedBytes } = this.#appliedPosition;
-    if (this.#hasShrunkFrom(this.#peakStateBytes)) return true;
-    if (index <= this.#lastBaseline.index || clock.nowMs() < this.#notBeforeMs) return false;
-    if (log.shortage?.isDisk === true) {
-      // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
-      // much more has been applied since the last attempt. That happens when a node starts on a
-      // full disk, because it detects the shortage before it has replayed its log.
-      const isSoon = clock.nowMs() < this.#diskFullAttemptAtMs + RETRY_AFTER_MS;
-      if (isSoon && appliedBytes - this.#lastBaseline.appliedBytes < SPACE_CHECK_BYTES) {
-        return false;
-      }
-      this.#diskFullAttemptAtMs = clock.nowMs();
-      return freeBytes === null || freeBytes >= latestBytes;
-    }
-    // A snapshot contains the parts of an incomplete change, so it does not free their space.
-    const shrink = this.#shrinkTargetBytes === null ? null : this.#shrink;
-    const freedUpTo = shrink?.appliedBytesAtStart ??
-      Math.max(this.#appliedBytesBeforeChange, appliedBytes - this.#pendingChangeBytes);
-    const grownBytes = freedUpTo - this.#lastBaseline.appliedBytes;
-    if (grownBytes < Math.max(SPACE_CHECK_BYTES, latestBytes / 4)) return false;
-    return freeBytes === null || freeBytes >= this.#nextSnapshotBytes;
-  }
-
-  /** An upper bound on the next snapshot's size. It assumes that every applied byte added state. */
-  get #nextSnapshotBytes(): number {
-    return this.#estimateStateBytes(0);
-  }
-
-  /**
-   * Like `#nextSnapshotBytes`, but after the log has also used the space that it may have reserved.
-   */
-  get #laterSnapshotBytes(): number {
-    return this.#estimateStateBytes(SPACE_RESERVE_BYTES);
-  }
-
-  #estimateStateBytes(moreBytes: number): number {
-    const { appliedBytes, stateBytes } = this.#lastBaseline;
-    const bytes = stateBytes + this.#appliedPosition.appliedBytes - appliedBytes + moreBytes;
-    return Math.min(bytes, this.#options.gate.snapshotBytes ?? Infinity);
-  }
-
-  /**
-   * Returns the disk space that the log must leave free while `leftBytes` of a snapshot remain to
-   * be written. This includes space for the following snapshot, minus the space that deleting the
-   * previous snapshot frees. Otherwise the log could grow so much that no snapshot fits and
-   * compaction becomes impossible.
-   */
-  #bytesToKeepFree(leftBytes: number): number {
-    const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
-    return leftBytes + Math.max(0, this.#laterSnapshotBytes - latestBytes);
-  }
-
-  /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
-  #withSpaceReservation(chunks: StateChunks, bytesMax: number): StateChunks {
-    void this.#options.snapshots.readers?.makeSpace(bytesMax);
-    let leftBytes = bytesMax;
-    this.#keepFree(this.#bytesToKeepFree(leftBytes));
-    return {
-      ...chunks,
-      next: () => {
-        const next = chunks.next();
-        if (next.done !== true) leftBytes = Math.max(0, leftBytes - next.value.length);
-        this.#keepFree(this.#bytesToKeepFree(leftBytes));
-        return next;
-      },
-    };
-  }
-
   #beginSnapshot(): void {
     assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
-    this.#takeSnapshot().then((snapshot) => {
+    const running = this.running = { bytes: this.nextBytes(), writtenBytes: 0 };
+    this.#takeSnapshot(running).then((snapshot) => {
       for (const { resolve } of waiters) resolve(snapshot);
     }, (cause) => {
       const error = cause instanceof Error ? cause : new Error("Cannot take a snapshot", { cause });
       for (const { reject } of waiters) reject(this.#isStopped ? stoppingError() : error);
       if (this.#isStopped) return;
-      this.#notBeforeMs = clock.nowMs() + RETRY_AFTER_MS;
-      this.#counts.failed += 1;
-      this.#counts.lastFailed = true;
       const diskFull = findDiskFullError(error);
+      const count = (this.failure?.count ?? 0) + 1;
+      this.failure = { count, lacksSpace: diskFull !== null, writtenBytes: running.writtenBytes };
+      this.#notBeforeMs = clock.nowMs() + Math.min(SPACE_RETRY_MS * 2 ** (count - 1), RETRY_MS_MAX);
+      this.#counts.failed += 1;
       if (diskFull !== null) {
         void this.#options.snapshots.readers?.closeReplaced();
-        this.#driver.spaceProbe.start(diskFull, this.#nextSnapshotBytes);
+        this.#driver.spaceProbe.start(diskFull, this.nextBytes());
       }
       const { message: reason } = error;
       const fields = { event: "snapshot_failed", reason };
@@ -641,8 +495,10 @@ export class SnapshotTaker {
 
   #onSnapshotFinished(): void {
     this.#isTaking = false;
+    this.running = null;
     this.#beginForWaiters();
-    this.reclaimSpace();
+    this.#driver.diskSpace.updateReserve();
+    void this.#driver.diskSpace.check();
   }
 
   /** Resolves to a snapshot that starts after this call. */
@@ -655,15 +511,14 @@ export class SnapshotTaker {
   }
 
   #beginForWaiters(): void {
-    if (this.#waiters.length === 0 || this.#isTaking || this.#isStopped) return;
     // Otherwise a later call to `applied` or `onRestored` starts the snapshot.
-    if (this.#driver.readableIndex >= 0) this.#beginSnapshot();
+    if (this.#waiters.length > 0 && this.#canBegin) this.#beginSnapshot();
   }
 
-  async #takeSnapshot(): Promise<StoredSnapshot> {
+  async #takeSnapshot(running: RunningSnapshot): Promise<StoredSnapshot> {
     const { clock, gate, random, snapshots: store, logger } = this.#options;
     const { index, appliedBytes, applyMs } = this.#appliedPosition;
-    const stateBytes = this.#peakStateBytes = this.#nextSnapshotBytes;
+    const stateBytes = this.#peakStateBytes = running.bytes;
     const since = this.#lastBaseline;
     const begun = this.#lastBaseline = { index, appliedBytes, applyMs, stateBytes };
     const startMs = clock.nowMs();
@@ -671,7 +526,7 @@ export class SnapshotTaker {
     const past = this.#retainedHistoryAt(index);
     let snapshot: StoredSnapshot;
     try {
-      const chunks = this.#withSpaceReservation(gate.takeSnapshot(), stateBytes);
+      const chunks = this.#driver.diskSpace.track(gate.takeSnapshot(), running);
       // The next start rejects a mark that is older than this snapshot.
       void this.#options.persistent?.save();
       snapshot = await store.write(meta, chunks, past?.snapshots);
@@ -693,7 +548,7 @@ export class SnapshotTaker {
     this.#lastSnapshotCostMs = durationMs - (this.#appliedPosition.applyMs - applyMs);
     this.#counts.taken += 1;
     this.#counts.takenSeconds += durationMs / 1000;
-    this.#counts.lastFailed = false;
+    this.failure = null;
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
     const dueIndex = this.#postponedAtIndex ?? index;
@@ -753,7 +608,7 @@ export class SnapshotTaker {
     const unneeded = Math.min(this.#driver.compactableIndex, this.firstUnarchivedIndex() - 1);
     const allowed = Math.max(unneeded, retentionLimit);
     const removable = Math.min(cutoff(index, this.#trailingEntries, this.#trailingBytes), allowed);
-    await this.#truncateLogPrefix(Math.min(removable, past?.index ?? removable));
+    await this.truncateLogPrefix(Math.min(removable, past?.index ?? removable));
     if (past === null || past.index >= removable || this.#isStopped) return;
     // Do not send followers the entries that are retained only for rehearsals.
     const unsent = (log.firstIndexWithin?.(removable + 1, 0) ?? 1) - 1;
@@ -761,7 +616,7 @@ export class SnapshotTaker {
   }
 
   /** Removes the log entries up to `index`. A durable snapshot must cover them. */
-  async #truncateLogPrefix(index: Index): Promise<void> {
+  async truncateLogPrefix(index: Index): Promise<void> {
     const { log } = this.#options;
     const before = log.firstIndex;
     if (this.#isStopped || index < before) return;

@@ -439,6 +439,11 @@ export class CommandGate {
     return shortage === null || this.hasResult(id) ? null : shortage;
   }
 
+  /** True if the store knows that a new command can add data. */
+  addsData(id: Uint8Array, command: Uint8Array): boolean {
+    return !isSessionControl(id) && this.store.addsData?.(command) === true && !this.hasResult(id);
+  }
+
   /** True if a command with this id was applied, and its result is still cached. */
   hasResult(id: Uint8Array): boolean {
     const numbers = isSessionCommand(id) ? readSessionCommandId(id) : null;

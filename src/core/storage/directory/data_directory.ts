@@ -279,7 +279,8 @@ export class DataDirectory {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     const isNew = this.#isLogNew;
     this.#isLogNew = false;
-    const kind = { create: false, isNew, isOftenEmptied: this.#identity.isWitness === true };
+    const isWitness = this.#identity.isWitness === true;
+    const kind = { create: false, isNew, isOftenEmptied: isWitness, awaitsReserve: !isWitness };
     return SegmentedLog.open(this.#runtime, { ...options, ...kind, path: this.path });
   }
 

@@ -152,6 +152,7 @@ export class OwnDirectory {
         this.#withLossCheck(path, async () => await files.removeDirectory?.(path)),
       size: (path) => this.#withLossCheck(path, () => files.size(path)),
       freeBytes: (path) => this.#withLossCheck(path, () => files.freeBytes(path)),
+      capacityBytes: async (path) => await files.capacityBytes?.(path) ?? null,
       lacksInodes: async (path) => await files.lacksInodes?.(path) ?? false,
       syncDirectory: (path) => this.#withLossCheck(path, () => files.syncDirectory(path)),
       lock: (path) => this.#withLossCheck(path, () => files.lock(path)),

@@ -164,6 +164,14 @@ export interface Log {
 
   /** Leaves up to `bytes` of free disk space for other uses, even if that causes a `shortage`. */
   keepFree?(bytes: number): void;
+
+  /**
+   * Registers a callback that the log awaits before it allocates disk space. The callback may call
+   * `keepFree`, but must not wait for the log.
+   *
+   * @ignore
+   */
+  watchAllocations?(prepare: () => Promise<void>): void;
 }
 
 /** Calls `log.sync`, and resolves when all appended entries are durable. */

@@ -72,6 +72,8 @@ interface SegmentedLogOptions {
    * the minimum size, to avoid writing unused zeros.
    */
   readonly isOftenEmptied?: boolean;
+  /** If true, the first spare waits for `keepFree` or a write, so that it obeys the first reserve. */
+  readonly awaitsReserve?: boolean;
 }
 
 /**
@@ -155,7 +157,7 @@ export class SegmentedLog implements Log {
       });
       const { isOftenEmptied = false } = options;
       const log = new SegmentedLog(runtime, { ...files, path, isOftenEmptied });
-      log.#prepareFirstSpare();
+      if (options.awaitsReserve !== true) log.#prepareFirstSpare();
       return log;
     } catch (error) {
       if (error instanceof BadDataError) throw error;
@@ -215,6 +217,16 @@ export class SegmentedLog implements Log {
     assert(bytes >= 0, () => `cannot reserve a negative number of bytes: ${bytes}`);
     this.#store.spares.keptFreeBytes = bytes;
     if (this.#spaceWatch.shortage !== null) this.#prepareSpare();
+    else if (!this.#isClosed) this.#prepareFirstSpare();
+  }
+
+  /**
+   * See {@linkcode Log.watchAllocations}.
+   *
+   * @ignore
+   */
+  watchAllocations(prepare: () => Promise<void>): void {
+    this.#store.spares.updateKeptFreeBytes = prepare;
   }
 
   /** Appends records without waiting. */

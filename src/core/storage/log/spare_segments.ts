@@ -48,8 +48,8 @@ export class SpareSegments {
   skipsZeroFill = false;
   /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
-  /** `keptFreeBytes` is enforced only after the disk has had that much free space. */
-  #enforcesFreeSpace = false;
+  /** Awaited before each spare is created, so that `keptFreeBytes` is current. */
+  updateKeptFreeBytes: (() => Promise<void>) | null = null;
   /** Called after each attempt to prepare a spare, with the error if it lacked space. */
   onPrepared: (error: NoSpaceError | null) => void = () => {};
   #lastFileNumber = 0;
@@ -140,9 +140,9 @@ export class SpareSegments {
   async #createSpare(bytes: number): Promise<SpareSegment> {
     this.#lastFileNumber += 1;
     const path = `${this.#directory}/${this.#lastFileNumber}.spare`;
-    const neededBytes = bytes + this.keptFreeBytes;
     try {
-      if (this.keptFreeBytes > 0) await this.#checkFreeBytes(neededBytes);
+      if (this.updateKeptFreeBytes !== null) await this.updateKeptFreeBytes();
+      if (this.keptFreeBytes > 0) await this.#checkFreeBytes(bytes);
       const file = await openInFolder(this.#runtime.files, path, "create");
       const isInPlace = await createPlaceCheck(this.#runtime.files, file);
       try {
@@ -154,21 +154,16 @@ export class SpareSegments {
       }
       return { file, path, bytes, isInPlace };
     } catch (error) {
+      const neededBytes = bytes + this.keptFreeBytes;
       throw isResourceShortage(error) ? new NoSpaceError(neededBytes, error) : error;
     }
   }
 
-  /**
-   * Throws ENOSPC if a new spare would use the space that is kept free for a snapshot. If less than
-   * half of that space is left, the snapshot would not fit anyway, so the log may use the rest.
-   */
-  async #checkFreeBytes(neededBytes: number): Promise<void> {
+  /** Throws ENOSPC if a spare of `bytes` would use the space that is kept free for a snapshot. */
+  async #checkFreeBytes(bytes: number): Promise<void> {
     const path = this.#directory;
     const freeBytes = await this.#runtime.files.freeBytes(path).catch(() => null);
-    if (freeBytes === null) return;
-    if (freeBytes >= neededBytes) this.#enforcesFreeSpace = true;
-    else if (freeBytes < this.keptFreeBytes / 2) this.#enforcesFreeSpace = false;
-    if (freeBytes >= neededBytes || !this.#enforcesFreeSpace) return;
+    if (freeBytes === null || freeBytes >= bytes + this.keptFreeBytes) return;
     const reason = "the remaining disk space is reserved for a snapshot";
     throw new FileError("ENOSPC", path, `Cannot write to "${path}": ${reason}`);
   }

@@ -6,7 +6,7 @@
  * @module
  */
 import { RefusedError } from "../../../base/errors.ts";
-import { SPACE_RESERVE_BYTES, STATE_SPACE_CHECK_MS } from "../../../base/limits.ts";
+import { READER_MARGIN_BYTES, STATE_SPACE_CHECK_MS } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
   SnapshotReader,
@@ -14,9 +14,6 @@ import type {
   SnapshotStore,
   StoredSnapshot,
 } from "./snapshot_store.ts";
-
-/** The free space that the log and the state machine's files may need before the next check. */
-export const READER_MARGIN_BYTES: number = 2 * SPACE_RESERVE_BYTES;
 
 /** A reader without a read for this long has stalled. */
 const STALLED_MS = 10_000;

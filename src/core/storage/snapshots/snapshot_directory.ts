@@ -136,6 +136,12 @@ export class SnapshotDirectory implements SnapshotStore {
     }
   }
 
+  async removeReception(): Promise<void> {
+    const removed = this.#receiveQueue.then(() => this.#removeReception()).catch(() => {});
+    this.#receiveQueue = removed;
+    await removed;
+  }
+
   freeBytes(): Promise<number | null> {
     return this.#runtime.files.freeBytes(this.#path).catch(() => null);
   }
@@ -269,6 +275,14 @@ export class SnapshotDirectory implements SnapshotStore {
       return receiver;
     } catch (error) {
       throw asStorageError(`Cannot receive a snapshot into "${this.#path}"`, error);
+    }
+  }
+
+  async #removeReception(): Promise<void> {
+    if (this.#isClosed) return;
+    await this.#receiver?.close();
+    for (const name of await findSnapshots(this.#runtime.files, this.#path)) {
+      if (name.state === "receiving") await this.#remove(name);
     }
   }
 

@@ -99,6 +99,9 @@ export interface SnapshotStore {
   /** Removes the snapshots in `older` to free disk space. Ignores failures. */
   removeOlder?(): Promise<void>;
 
+  /** Removes a partly received snapshot to free disk space. Ignores failures. */
+  removeReception?(): Promise<void>;
+
   /** Returns the free space in bytes, or null if the file system does not report it. */
   freeBytes(): Promise<number | null>;
 

@@ -233,6 +233,7 @@ const KEEPALIVE = unionMember(
     leaderPriority: uint16,
     connectedVoters: uint16,
     declinesLeadership: bool,
+    isOverdrawn: bool,
   }),
 );
 

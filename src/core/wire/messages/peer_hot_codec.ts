@@ -22,7 +22,7 @@
  *     48  intervalMs (32 bits)
  *     52  acceptance (16 bits), diskScale (16 bits)
  *     56  leaderPriority (16 bits), connectedVoters (16 bits); this word is optional
- *     60  declinesLeadership (1 bit)
+ *     60  declinesLeadership (1 bit), isOverdrawn (1 bit)
  * ```
  *
  * @module
@@ -111,6 +111,8 @@ export interface Keepalive {
   readonly diskBytes?: number | undefined;
   /** Omitted by older releases, and if all priorities that the sender knows are normal. */
   readonly candidacy?: Candidacy | undefined;
+  /** True if the sender's log has taken the space of its next snapshot. Otherwise omitted. */
+  readonly isOverdrawn?: boolean | undefined;
 }
 
 /** Only the index range of `message.entries` is used. */
@@ -321,9 +323,10 @@ export function readAppendAccepted(frame: Uint8Array): AppendEntriesAccepted | n
 }
 
 export function encodeKeepalive(message: Keepalive): Uint8Array {
-  const { candidacy } = message;
-  const frame = new Uint8Array(candidacy ? LONG_KEEPALIVE_BYTES : KEEPALIVE_BYTES);
-  putEnvelope(frame, 0, frame.length, candidacy ? LONG_KEEPALIVE : KEEPALIVE, 0);
+  const { candidacy, isOverdrawn } = message;
+  const isLong = candidacy !== undefined || isOverdrawn === true;
+  const frame = new Uint8Array(isLong ? LONG_KEEPALIVE_BYTES : KEEPALIVE_BYTES);
+  putEnvelope(frame, 0, frame.length, isLong ? LONG_KEEPALIVE : KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
   putUint32(frame, 48, message.intervalMs);
   const diskScale = Math.floor(1024 * Math.log2(message.diskBytes ?? 1));
@@ -333,6 +336,7 @@ export function encodeKeepalive(message: Keepalive): Uint8Array {
     putUint32(frame, 56, priority | candidacy.connectedVoters << 16);
     frame[60] = Number(candidacy.declinesLeadership);
   }
+  if (isOverdrawn) frame[60]! |= 2;
   sealFrame(frame);
   return frame;
 }
@@ -353,6 +357,7 @@ export function readKeepalive(frame: Uint8Array): Keepalive | null {
     leaderPriority: candidacyCodes & 0xffff,
     connectedVoters: candidacyCodes >>> 16,
     declinesLeadership: isLong && (frame[60]! & 1) === 1,
+    isOverdrawn: isLong && (frame[60]! & 2) === 2,
   });
 }
 
@@ -365,6 +370,7 @@ interface WireKeepalive {
   readonly leaderPriority: number;
   readonly connectedVoters: number;
   readonly declinesLeadership: boolean;
+  readonly isOverdrawn: boolean;
 }
 
 export function keepaliveFromWire(wire: WireKeepalive): Keepalive {
@@ -379,5 +385,6 @@ export function keepaliveFromWire(wire: WireKeepalive): Keepalive {
     ...(diskScale > 0 && { diskBytes: 2 ** (diskScale / 1024) }),
     ...(acceptance !== "open" && { acceptance }),
     ...(hasCandidacy && { candidacy: { leaderPriority, connectedVoters, declinesLeadership } }),
+    ...(wire.isOverdrawn && { isOverdrawn: true }),
   };
 }

@@ -6,8 +6,6 @@
 import { pause } from "../../../base/runtime/pause.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
-import { SUBDIRECTORIES } from "../../../core/storage/directory/directory_steps.ts";
-import { MACHINE_DIRECTORY } from "../../../core/storage/directory/machine_directory.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -15,7 +13,7 @@ import type { Dependencies } from "../dependencies.ts";
 /** The minimum time between two measurements of the free disk space. */
 const MEASURE_MS = 2_000;
 
-type Deps = Dependencies<"runtime" | "clock" | "directory" | "storage" | "transport" | "driver">;
+type Deps = Dependencies<"clock" | "directory" | "storage" | "transport" | "driver">;
 
 export class UsageMeter {
   /** The free space plus the node's files. One measurement can miss a file, so the last two count. */
@@ -53,23 +51,19 @@ export class UsageMeter {
   }
 
   /** The largest disks that form a quorum limit the database, so one small disk blocks no write. */
-  async watchDisks({ consensus, gate }: DriverLoop, signal: AbortSignal): Promise<void> {
-    const { clock, directory: { path }, runtime: { files }, transport } = this.#deps;
+  async watchDisks({ consensus, diskSpace, gate }: DriverLoop, signal: AbortSignal): Promise<void> {
+    const { clock, transport } = this.#deps;
     for (let last = 0; !signal.aborted; await pause(MEASURE_MS, { clock, signal })) {
-      await this.#measureFreeSpace();
-      const replacedBytes = this.#deps.storage.snapshots.readers?.replacedBytes ?? 0;
-      let bytes = (this.#freeBytes ?? Infinity) + replacedBytes;
-      for (const folder of [...SUBDIRECTORIES, `${MACHINE_DIRECTORY}/files`]) {
-        for (const name of await files.readDirectory(`${path}/${folder}`).catch(() => [])) {
-          bytes += await files.size(`${path}/${folder}/${name}`).catch(() => 0) ?? 0;
-        }
-      }
+      // Other files can fill the disk while no entry is applied.
+      void diskSpace.check();
+      const bytes = await diskSpace.meter.usableBytes();
+      const freeBytes = await diskSpace.meter.freeBytes();
       [this.diskBytes, last] = [Math.max(last, bytes), bytes];
       const disks = votingServers(consensus.configuration)
         .flatMap(({ id }) => id === consensus.nodeId ? this : transport.stateOf(id) ?? [])
         .map(({ diskBytes = Infinity }) => diskBytes).sort((a, b) => b - a);
       const quorum = disks.slice(0, Math.floor(consensus.configuration.voters.length / 2) + 1);
-      await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum), this.#freeBytes);
+      await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum), freeBytes);
     }
   }
 

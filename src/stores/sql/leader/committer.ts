@@ -11,15 +11,19 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { RaftError } from "../../../base/errors.ts";
+import { SPACE_CHECK_BYTES } from "../../../base/limits.ts";
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
+import { databaseBytes, freePageCount } from "../pages/database_header.ts";
 import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { PendingReceipts } from "../pages/receipts.ts";
 import { type PartOutcome, PartWindow } from "../protocol/part_window.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
-import { changeExceedsDisks } from "./service_advice.ts";
+import { bytesTakenBy } from "./disk_space.ts";
+import { changeExceedsDisks, OVERDRAWN } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
 
@@ -201,6 +205,10 @@ export class Committer {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
     const changePages = framesBetween(this.#committedPosition, target);
     if (changePages > this.#parts.pagesMax().change) await this.#requireSpace(changePages, target);
+    if (this.#parts.host.diskSpace?.isRestricted()) await this.#requireDeletion(target);
+    else if (changePages * PAGE_BYTES > SPACE_CHECK_BYTES) {
+      await this.#awaitSnapshot(changePages, target);
+    }
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
@@ -249,6 +257,33 @@ export class Committer {
         const counts = { before: this.#files.state.pageCount, after };
         throw new ChangeTooLargeError(changeExceedsDisks(changePages, counts));
       }
+      await sleep(clock, RETRY_MS);
+    }
+  }
+
+  /** Throws unless a change shrinks the file, or frees pages for a later `VACUUM`. */
+  async #requireDeletion(target: WalPosition): Promise<void> {
+    // Every change discards an incomplete one, which frees its pages.
+    if (this.#parts.machine.hasIncompleteChange) return;
+    const before = this.#files.read(1);
+    const after = await this.#wal.firstPageAt(this.#committedPosition, target) ?? before;
+    const isSmaller = databaseBytes(after) < databaseBytes(before);
+    if (isSmaller || freePageCount(after) > freePageCount(before)) return;
+    throw new ChangeTooLargeError(OVERDRAWN);
+  }
+
+  /** Waits for a snapshot if none would fit after the change. */
+  async #awaitSnapshot(changePages: number, target: WalPosition): Promise<void> {
+    const { clock, diskSpace } = this.#parts.host;
+    const counts = {
+      before: this.#files.state.pageCount,
+      after: await this.#wal.pageCountAt(target),
+    };
+    const bytes = bytesTakenBy(changePages, counts);
+    if (bytes === 0) return;
+    await diskSpace?.prepareChange(bytes);
+    while (diskSpace?.isFreeingSpace()) {
+      if (this.#isStopped) throw new SupersededError();
       await sleep(clock, RETRY_MS);
     }
   }

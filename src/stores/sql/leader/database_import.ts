@@ -25,8 +25,15 @@ import { SLICE_PAGES, sliceFrom, splitIntoPages } from "../pages/page_slices.ts"
 import { WINDOW_PARTS_MAX } from "../protocol/part_window.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { DISK_FULL, importExceedsDisks, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
-import type { ServiceParts } from "./service_parts.ts";
+import { bytesTakenBy } from "./disk_space.ts";
+import {
+  DISK_FULL,
+  importExceedsDisks,
+  OUTCOME_UNKNOWN,
+  OVERDRAWN,
+  unavailable,
+} from "./service_advice.ts";
+import { freeBytesOf, type ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {
   code: "DENIED",
@@ -62,7 +69,7 @@ const LOG_FULL: SqlFailure = {
 
 /** The log rejects entries while a snapshot frees space for it. */
 const SPACE_RETRY_MS = 250;
-/** A failed snapshot is repeated after a minute. */
+/** A failed snapshot is repeated within a minute. */
 const SPACE_WAIT_MS = 90_000;
 
 /** Limits how many pages of an import may differ from those of the database. */
@@ -109,7 +116,12 @@ export class DatabaseImport {
     const isEmpty = !hasSchema(firstPage);
     if (!replaces && !isEmpty) return NOT_EMPTY;
     if (pageCount > database) return DISK_FULL;
-    if (!isEmpty && pageCount - files.state.pageCount > change) return this.#noSpaceFor(chunk);
+    const addedPages = pageCount - files.state.pageCount;
+    const { diskSpace } = this.#parts.host;
+    if (addedPages >= 0 && diskSpace?.isRestricted()) return OVERDRAWN;
+    if (!isEmpty && addedPages > change) return this.#noSpaceFor(chunk);
+    const counts = { before: files.state.pageCount, after: pageCount };
+    if (addedPages > 0) await diskSpace?.prepareChange(bytesTakenBy(addedPages, counts));
     const header = { changeId: importId, version: files.state.version, part: 0 };
     if (isEmpty && pageCount > change && files.state.pageCount > 1) {
       // The import needs the space that the pages of dropped tables still occupy.
@@ -223,16 +235,16 @@ export class DatabaseImport {
     { signal }: ServiceCaller,
     endMs: number,
   ): Promise<SqlFailure | null> {
-    const { machine } = this.#parts;
-    const { state, context: { clock, files, dataPath } } = machine.files;
+    const { host, machine } = this.#parts;
+    const { state, context: { clock } } = machine.files;
     const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
     for (;; await sleep(clock, SPACE_RETRY_MS)) {
-      const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
+      const freeBytes = await freeBytesOf(this.#parts);
       const failure = freeBytes < growthBytes ? CANNOT_GROW : null;
       // An import that outruns a snapshot fills the log, and the leader then resigns.
       const awaitsSnapshot = machine.files.hasRunningSnapshot &&
         freeBytes < growthBytes + 2 * machine.snapshotBytes;
-      if (failure === null && !awaitsSnapshot) return null;
+      if (failure === null && !awaitsSnapshot && !host.diskSpace?.isFreeingSpace()) return null;
       if (clock.nowMs() >= endMs || signal?.aborted) return failure;
     }
   }

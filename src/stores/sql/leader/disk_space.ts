@@ -4,12 +4,12 @@
  *
  * @module
  */
+import { DATABASE_RESERVE_BYTES } from "../../../base/limits.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
 const ADVISED_DISK_PER_DATABASE = 3.5;
 const DATABASE_COPIES = 3;
 const CHANGE_COPIES = 4;
-const RESERVE_BYTES = 128 * 1024 * 1024;
 /** The reserve leaves at least this share of a small disk. */
 const USABLE_SHARE_MIN = 2 / 3;
 /** A change of this size fits into the reserve. */
@@ -30,7 +30,7 @@ export function advisedSizeOf(diskBytes: number): number {
 
 /** Returns the size of the largest database that fits on a disk of this size, in bytes. */
 export function capacityOf(diskBytes: number): number {
-  const bytes = (diskBytes - RESERVE_BYTES) / DATABASE_COPIES;
+  const bytes = (diskBytes - DATABASE_RESERVE_BYTES) / DATABASE_COPIES;
   return Math.floor(Math.max(bytes, advisedSizeOf(diskBytes)));
 }
 
@@ -44,7 +44,15 @@ export function changePagesMax(diskBytes: number, counts: PageCounts): number {
 export function diskBytesFor(changePages: number, counts: PageCounts): number {
   const copiedPages = CHANGE_COPIES * Math.max(0, changePages - SMALL_CHANGE_PAGES);
   const bytes = (storedPages(counts) + copiedPages) * PAGE_BYTES;
-  return Math.min(bytes + RESERVE_BYTES, bytes / USABLE_SHARE_MIN);
+  return Math.min(bytes + DATABASE_RESERVE_BYTES, bytes / USABLE_SHARE_MIN);
+}
+
+/**
+ * Returns the space that a change keeps until the next snapshot: its entries in the log, and its added
+ * pages in both the file and that snapshot. It is 0 for a shrink, which may use that snapshot's space.
+ */
+export function bytesTakenBy(changePages: number, { before, after }: PageCounts): number {
+  return after < before ? 0 : (changePages + 2 * (after - before)) * PAGE_BYTES;
 }
 
 /** Counts the file, the last snapshot and the next one. The copies of a change cover any growth. */
@@ -53,5 +61,5 @@ function storedPages({ before, after }: PageCounts): number {
 }
 
 function withoutReserve(diskBytes: number): number {
-  return Math.max(diskBytes - RESERVE_BYTES, diskBytes * USABLE_SHARE_MIN);
+  return Math.max(diskBytes - DATABASE_RESERVE_BYTES, diskBytes * USABLE_SHARE_MIN);
 }

@@ -47,7 +47,11 @@ export class OpenDatabase {
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    const failed = (error: unknown): void => this.end(toWriteFailure(error));
+    const failed = (error: unknown): void => {
+      // The discarded writes start again, and wait for the space.
+      const mayRetry = lacksSpace(error) && parts.host.diskSpace?.isFreeingSpace();
+      this.end(mayRetry ? null : toWriteFailure(error));
+    };
     this.#committer = new Committer(parts, files, failed);
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
@@ -182,8 +186,11 @@ function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof ChangeTooLargeError) return error.failure;
   if (error instanceof WalMismatchError) return WAL_MISMATCH;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
-  if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
-  return toStorageFailure(error);
+  return lacksSpace(error) ? DISK_FULL : toStorageFailure(error);
+}
+
+function lacksSpace(error: unknown): boolean {
+  return error instanceof RefusedError && error.lacks === "room";
 }
 
 function toStorageFailure(error: unknown): SqlFailure {

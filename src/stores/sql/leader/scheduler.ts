@@ -158,8 +158,11 @@ export class Scheduler {
       // The first report of a process shows whether it has found the WAL's index intact.
       return lock.canGrant(worker) && pool.hasRoom(worker) && worker.hasReported ? worker : null;
     };
-    this.#startJobs(skippedWrites, true, pickWriter);
-    if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
+    // A write would put its pages into the WAL, and could use the space that a snapshot needs.
+    if (!this.#parts.host.diskSpace?.isFreeingSpace()) {
+      this.#startJobs(skippedWrites, true, pickWriter);
+      if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
+    }
     if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
     this.#startJobs(reads, false, ({ call }) => pool.pickReader(call));
     this.#startJobs(transactions, false, () => pool.pickForTransaction());

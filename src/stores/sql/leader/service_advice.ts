@@ -121,6 +121,21 @@ export const DISK_FULL: SqlFailure = {
     "space in batches.",
 };
 
+export const OVERDRAWN: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: "The disks have no space for the next snapshot, so the cluster accepts only writes " +
+    `that free pages or shrink the database. ${ROLLED_BACK} Remove other files from the ` +
+    "disks, or repeat an interrupted VACUUM or import, or delete data and run VACUUM, or enlarge " +
+    "the disks.",
+};
+
+export const AWAITS_SNAPSHOT: SqlFailure = {
+  code: "SQLITE_FULL",
+  message:
+    `The disk is nearly full, and the leader is taking a snapshot to free space. ${ROLLED_BACK} ` +
+    "Retry the request. Larger disks avoid these pauses.",
+};
+
 export function changeExceedsDisks(changePages: number, counts: PageCounts): SqlFailure {
   return exceedsDisks(`The change needs ${describeDisk(changePages, counts)}`, counts);
 }

@@ -25,6 +25,13 @@ export interface ServiceParts {
   pagesMax(pageCountAfter?: number): { readonly database: number; readonly change: number };
 }
 
+/** Returns the free disk space as the node counts it, or Infinity if it is unknown. */
+export async function freeBytesOf({ host, machine }: ServiceParts): Promise<number> {
+  if (host.diskSpace !== undefined) return await host.diskSpace.freeBytes();
+  const { files, dataPath } = machine.files.context;
+  return await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
+}
+
 /** A pipeline request from its arrival until its reply. */
 export interface PipelineCall {
   readonly id: number;

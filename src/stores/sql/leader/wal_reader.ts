@@ -101,6 +101,18 @@ export class WalReader {
     return getUint32BigEndian(header, 4);
   }
 
+  /** Returns the newest version of page 1 between the positions, if any. Only `read` verifies it. */
+  async firstPageAt(from: WalPosition, to: WalPosition): Promise<Uint8Array | null> {
+    const file = this.#file ?? await this.#open();
+    const frame = new Uint8Array(FRAME_BYTES);
+    const first = to.frames - framesBetween(from, to);
+    for (let at = to.frames - 1; at >= first; at -= 1) {
+      await file.read(frame, WAL_HEADER_BYTES + at * FRAME_BYTES);
+      if (getUint32BigEndian(frame, 0) === 1) return frame.subarray(FRAME_HEADER_BYTES);
+    }
+    return null;
+  }
+
   async close(): Promise<void> {
     await this.#file?.close();
   }

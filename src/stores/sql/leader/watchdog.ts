@@ -6,6 +6,7 @@
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
+import { STATEMENT_FREE_BYTES_MIN } from "../../../base/limits.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
@@ -14,6 +15,7 @@ import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import { logStatement } from "./activity.ts";
 import type { Committer } from "./committer.ts";
 import {
+  AWAITS_SNAPSHOT,
   CALLER_GONE,
   DISK_FULL,
   endedAsIdle,
@@ -23,7 +25,13 @@ import {
   transactionTooLarge,
 } from "./service_advice.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { ServiceParts, Stream, Task, Worker } from "./service_parts.ts";
+import {
+  freeBytesOf,
+  type ServiceParts,
+  type Stream,
+  type Task,
+  type Worker,
+} from "./service_parts.ts";
 import { isInTransaction } from "./streams.ts";
 
 const CHECK_MS = 50;
@@ -44,8 +52,8 @@ const LONG_WRITE_MS = 200;
  */
 const WAL_SYNC_MS = 20_000;
 const PROCESS_IDLE_MS = 60_000;
-/** A statement must leave this much disk space for the log. */
-const FREE_BYTES_MIN = 96 * 1024 * 1024;
+/** A write fails after this time if it still waits for the node to free disk space. */
+const SPACE_WAIT_MS = 10_000;
 
 export class Watchdog {
   readonly #parts: ServiceParts;
@@ -128,8 +136,11 @@ export class Watchdog {
 
   #expireWaiters(nowMs: number): void {
     const waitMs = QUEUE_TIMEOUTS * this.#parts.limits.statementTimeoutMs;
-    this.#scheduler.rejectWaiting(({ caller, arrivedMs }) => {
+    const isFreeingSpace = this.#parts.host.diskSpace?.isFreeingSpace();
+    this.#scheduler.rejectWaiting(({ caller, arrivedMs, state }) => {
       if (caller.signal?.aborted) return CALLER_GONE;
+      const awaitsSpace = isFreeingSpace && state === "waiting_for_lock";
+      if (awaitsSpace && nowMs - arrivedMs >= SPACE_WAIT_MS) return AWAITS_SNAPSHOT;
       return nowMs - arrivedMs < waitMs ? null : queueTimeout(waitMs, this.#scheduler.isMigrating);
     });
   }
@@ -231,15 +242,14 @@ export class Watchdog {
     const { pool } = this.#scheduler;
     const busy = [...pool.workers].filter((worker) => pool.runningMs(worker) >= CHECK_MS);
     if (busy.length === 0) return;
-    const { files, dataPath } = this.#files.context;
     const tasks = busy.map((worker) => worker.tasks[0]!);
-    const freeBytes = await files.freeBytes(dataPath) ?? Infinity;
+    const freeBytes = await freeBytesOf(this.#parts);
     busy.forEach((worker, at) => {
       const task = tasks[at]!;
       if (worker.tasks[0] !== task || task.finished !== undefined) return;
       const atStart = this.#freeBytesAtStart.get(task);
       if (atStart === undefined) this.#freeBytesAtStart.set(task, freeBytes);
-      else if (freeBytes < Math.min(FREE_BYTES_MIN, atStart / 2)) {
+      else if (freeBytes < Math.min(STATEMENT_FREE_BYTES_MIN, atStart / 2)) {
         this.#scheduler.abortTask(worker, task.job?.stream.migration?.diskFailure ?? DISK_FULL);
       }
     });

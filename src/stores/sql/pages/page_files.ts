@@ -125,6 +125,25 @@ export class PageFiles {
     return this.#isClosed;
   }
 
+  /**
+   * Returns the space that the WAL, the journal and the database file have beyond what the state
+   * needs. Staged pages and the pages of open views cannot be freed.
+   */
+  async scratchBytes(): Promise<number> {
+    const fileBytes = await this.#sizeOf(this.databasePath) + await this.walBytes();
+    let neededPages = this.state.pageCount + this.state.stagedPages.size;
+    for (const view of this.#snapshotStates) neededPages += view.dirtyPages.size;
+    return fileBytes + this.journal.fileBytes - neededPages * PAGE_BYTES;
+  }
+
+  walBytes(): Promise<number> {
+    return this.#sizeOf(`${this.databasePath}-wal`);
+  }
+
+  async #sizeOf(path: string): Promise<number> {
+    return await this.context.files.size(path).catch(() => 0) ?? 0;
+  }
+
   /** Loads the last save, and returns its mark. Returns null if there is none. */
   async load(): Promise<Uint8Array | null> {
     const { files, dataPath } = this.context;

@@ -28,6 +28,8 @@ export interface JournalPages {
 export class PageJournal {
   /** The file keeps this many slots, because overwriting is faster than growing. Tests lower it. */
   slotsKept = 8192;
+  /** While it is true, saves shrink the file to the pages in use. */
+  isReleasing = false;
   readonly file: File;
   readonly #syncedFile: SyncedFile;
   readonly #pagesInMemory = new Set<JournalPage>();
@@ -45,8 +47,16 @@ export class PageJournal {
     this.#slots = new Array(Math.floor(fileBytes / PAGE_BYTES)).fill(null);
   }
 
+  get fileBytes(): number {
+    return this.#slots.length * PAGE_BYTES;
+  }
+
+  get #slotsMin(): number {
+    return this.isReleasing ? 0 : this.slotsKept;
+  }
+
   isLargerThanNeeded(pagesInUse: number): boolean {
-    return this.#slots.length > this.slotsKept + pagesInUse;
+    return this.#slots.length > this.#slotsMin + pagesInUse;
   }
 
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
@@ -143,7 +153,7 @@ export class PageJournal {
       this.assertInFile(page);
       isUsed[page.content] = 1;
     });
-    const slotCount = Math.min(isUsed.length, Math.max(this.slotsKept, isUsed.lastIndexOf(1) + 1));
+    const slotCount = Math.min(isUsed.length, Math.max(this.#slotsMin, isUsed.lastIndexOf(1) + 1));
     this.#slots.length = slotCount;
     this.#freeSlots = [];
     for (let slot = slotCount - 1; slot >= 0; slot -= 1) {

@@ -5,7 +5,7 @@
  * @module
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
-import { SPACE_RESERVE_BYTES } from "../../../base/limits.ts";
+import { SCRATCH_BYTES_MIN, SPACE_RESERVE_BYTES } from "../../../base/limits.ts";
 import type {
   PersistentContext,
   PersistentStateMachine,
@@ -108,6 +108,10 @@ export class PageMachine implements PersistentStateMachine {
 
   get hasIncompleteChange(): boolean {
     return (this.#files?.state.stagedParts ?? 0) > 0;
+  }
+
+  get stagedBytes(): number {
+    return (this.#files?.state.stagedPages.size ?? 0) * PAGE_BYTES;
   }
 
   /** Every save writes about this much, however little has changed. */
@@ -243,6 +247,30 @@ export class PageMachine implements PersistentStateMachine {
     if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
     this.#flushIfDue(1);
     this.onOversized();
+  }
+
+  async scratchBytes(): Promise<number> {
+    return await this.#files?.scratchBytes() ?? 0;
+  }
+
+  /** Deletes the WAL, flushes the journal's pages, and truncates the journal. */
+  async releaseScratch(): Promise<void> {
+    const { files } = this;
+    const { journal, context } = files;
+    const hasWal = await files.walBytes() >= SCRATCH_BYTES_MIN;
+    journal.isReleasing = true;
+    try {
+      // Without a WAL, SQLite holds back no pages, and its requests can continue.
+      if (hasWal) this.#interruptFileUsers();
+      if (hasWal || this.#fileUsers.size === 0) {
+        await this.withFiles(async (current) => {
+          if (!current.mustPreserve(current.state.dirtyPages.size)) await current.flush();
+        });
+      }
+      await context.save();
+    } finally {
+      journal.isReleasing = false;
+    }
   }
 
   async #openPageFiles(context: PersistentContext): Promise<PageFiles> {

@@ -67,7 +67,7 @@ export class SimulatedDisk {
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
   readonly #evictionPrng: Prng;
-  /** Tracked only with `replacesOnlyClosedFiles`. */
+  /** Tracked only with `replacesOnlyClosedFiles` or `countsOpenFiles`. */
   readonly #openFiles = new Set<OpenFile>();
   #namespace: SimulatedNamespace;
   readonly #locks = new Map<string, SimulatedProcess>();
@@ -91,7 +91,18 @@ export class SimulatedDisk {
 
   /** The total size of all files, in bytes. */
   get usedBytes(): number {
-    return this.#namespace.usedBytes();
+    const open = this.faults.countsOpenFiles ? [...this.#openFiles] : [];
+    const inodes = open.filter(({ owner }) => owner.alive).map(({ inode }) => inode);
+    return this.#namespace.usedBytes(inodes);
+  }
+
+  /**
+   * Returns the size of a file, or null if it does not exist.
+   *
+   * @ignore
+   */
+  sizeOf(path: string): number | null {
+    return this.#namespace.file(path)?.sizeBytes ?? null;
   }
 
   /** Returns the file system for a process. A crash releases its locks. */
@@ -176,6 +187,7 @@ export class SimulatedDisk {
         metadata("remove", path, () => this.#namespace.removeDirectory(path)),
       size: (path) => metadata("size", path, () => this.#namespace.file(path)?.sizeBytes ?? null),
       freeBytes: (path) => metadata("freeBytes", path, () => this.#freeBytes()),
+      capacityBytes: (path) => metadata("freeBytes", path, () => this.faults.capacityBytes),
       syncDirectory: (path) => this.#syncDirectory(owner, path),
       lock: (path) => metadata("lock", path, () => this.#lock(owner, path)),
       lockHolder: (path) => metadata("lock", path, () => this.#lockHolder(path)),
@@ -183,7 +195,8 @@ export class SimulatedDisk {
   }
 
   #rename(from: string, to: string): void {
-    for (const { owner, inode } of this.#openFiles) {
+    const blockingFiles = this.faults.replacesOnlyClosedFiles ? this.#openFiles : [];
+    for (const { owner, inode } of blockingFiles) {
       if (owner.alive && this.#namespace.refersTo(to, inode)) {
         throw new FileError("EPERM", to, `Cannot replace "${to}": it is open`);
       }
@@ -207,7 +220,8 @@ export class SimulatedDisk {
     const knownFailure = inode.lastFailure?.isReported ? inode.lastFailure : null;
     const file = { owner, inode, path, knownFailure };
     inode.openCount += 1;
-    if (this.faults.replacesOnlyClosedFiles) this.#openFiles.add(file);
+    const { replacesOnlyClosedFiles, countsOpenFiles } = this.faults;
+    if (replacesOnlyClosedFiles || countsOpenFiles) this.#openFiles.add(file);
     let isOpen = true;
     const request = <Result>(kind: DiskCallKind, effect: () => Result) =>
       this.#scheduleRequest({ owner, kind, path, latency: this.faults.metadataLatency, effect });
@@ -261,7 +275,10 @@ export class SimulatedDisk {
     for (const part of parts) end += part.length;
     const failure = this.#drawWriteError(path, end - inode.sizeBytes);
     // A failed write can be partial, because the kernel copies the data one page at a time.
-    const limit = failure === null ? end : this.#drawShortWriteEnd(start, end);
+    let limit = failure === null ? end : this.#drawShortWriteEnd(start, end);
+    if (failure !== null && this.faults.countsOpenFiles) {
+      limit = Math.min(limit, inode.sizeBytes + this.#freeBytes());
+    }
     let position = start;
     for (const part of parts) {
       const space = Math.max(0, limit - position);
@@ -496,6 +513,13 @@ export interface DiskFaults {
   writeErrorChance: number;
   /** The limit for the total size of all files. A write that exceeds it fails with `ENOSPC`. */
   capacityBytes: number;
+  /**
+   * If true, a removed file counts towards `capacityBytes` until it is closed, and the part of a
+   * failed write that succeeds stays within that limit. Default: false.
+   *
+   * @ignore
+   */
+  readonly countsOpenFiles?: boolean;
   /** If true, a rename fails while its target is open, as on Windows. Default: false. */
   readonly replacesOnlyClosedFiles?: boolean;
   /** A hook that decides the outcome of each call. Null lets every call proceed. */

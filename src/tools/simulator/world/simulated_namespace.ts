@@ -208,16 +208,17 @@ export class SimulatedNamespace {
     return lines.join("\n");
   }
 
-  usedBytes(): number {
-    let bytes = 0;
+  /** Returns the size of all files that have a name, and of `openInodes`. */
+  usedBytes(openInodes: readonly SimulatedInode[] = []): number {
+    const inodes = new Set(openInodes);
     const add = (directory: SimulatedDirectory) => {
       for (const node of directory.visibleEntries.values()) {
-        if (node instanceof SimulatedInode) bytes += node.sizeBytes;
+        if (node instanceof SimulatedInode) inodes.add(node);
         else add(node);
       }
     };
     add(this.#root);
-    return bytes;
+    return [...inodes].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
   #changeEntries(changes: readonly NameChange[], removed?: SimulatedInode): void {

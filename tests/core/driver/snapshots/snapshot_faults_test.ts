@@ -209,7 +209,8 @@ describe("a follower without disk space for the leader's snapshot", () => {
     world.cluster.start(lagging);
     const { disk } = lagging.machine;
     // Wait for the spare segment, then leave free space for only half of the snapshot.
-    await world.until(() => lagging.running !== null && disk.list("data/spare").length === 1);
+    const isFilled = (name: string) => disk.sizeOf(`data/spare/${name}`)! > 0;
+    await world.until(() => lagging.running !== null && disk.list("data/spare").some(isFilled));
     const freeBytes = 150 * 1024;
     disk.faults.capacityBytes = disk.usedBytes + freeBytes;
     const notes = () => lagging.running!.status().notes;

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NOTHING_APPLIED } from "../../../../src/core/driver/apply/apply_loop.ts";
-import type { NodeSettings } from "../../../../src/core/driver/driver_options.ts";
+import { DiskSpace } from "../../../../src/core/driver/disk_space.ts";
+import type { DriverOptions, NodeSettings } from "../../../../src/core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
 import { SnapshotTaker } from "../../../../src/core/driver/snapshots/snapshot_taker.ts";
 import { InvalidRequestError, ShutdownError, StorageError } from "../../../../src/base/errors.ts";
@@ -80,7 +81,13 @@ class TakerWorld {
   readonly machine = new CounterMachine();
   readonly gate = new CommandGate(this.machine);
   readonly taker: SnapshotTaker;
-  readonly driver = new FakeDriver();
+  readonly space: DiskSpace;
+  readonly driver = Object.assign(new FakeDriver(), {
+    applyLoop: { appliableIndex: 0, setPaused: () => {} },
+    logWriter: { stateDiskShortage: null },
+    snapshotIntake: { isReceiving: false, discardIfAbandoned: async () => {} },
+    snapshotFaults: { readings: { notReceived: false } },
+  });
   readonly errors: string[] = [];
   chance = 0;
 
@@ -89,18 +96,28 @@ class TakerWorld {
   ) {
     this.log = new MemoryLog({ clock: this.clock });
     this.log.append(createBatch({ firstIndex: 1, count: 100, term: 1 }));
-    this.taker = new SnapshotTaker({
+    const options = {
       clock: this.clock,
-      random: { uint32: () => this.chance, fill: (target) => target.fill(9) },
+      random: { uint32: () => this.chance, fill: (target: Uint8Array) => target.fill(9) },
       log: this.log,
       gate: this.gate,
       snapshots: this.store as unknown as SnapshotStore,
       clusterId: CLUSTER_ID,
-      logger: { ...silentLogger, error: (message) => void this.errors.push(message) },
+      logger: { ...silentLogger, error: (message: string) => void this.errors.push(message) },
       trailingEntries: 3,
       ...settings,
       appliedPosition: NOTHING_APPLIED,
-    }, this.driver);
+      directory: {
+        path: "data",
+        files: { freeBytes: () => this.store.freeBytes(), readDirectory: async () => [] },
+      },
+      consensus: { configuration },
+      transport: {},
+    } as unknown as DriverOptions;
+    this.space = new DiskSpace(options, this.driver as never);
+    const driver = Object.assign(this.driver, { diskSpace: this.space });
+    this.taker = new SnapshotTaker(options, driver);
+    Object.assign(driver, { snapshotTaker: this.taker });
   }
 
   /** The indexes up to which the log was compacted. */
@@ -109,7 +126,14 @@ class TakerWorld {
   }
 
   applied(index: Index, applyMs = 0): void {
-    this.taker.applied({ ...positionAt(index), applyMs });
+    this.reach({ ...positionAt(index), applyMs });
+  }
+
+  /** Reports a position as the driver does. */
+  reach(position: AppliedPosition, awaitsReplay = false): void {
+    this.driver.appliedIndex = position.index;
+    this.taker.applied(position, awaitsReplay);
+    this.space.applied(position.appliedBytes);
   }
 
   /** Completes the pending snapshot after `durationMs`. */
@@ -307,7 +331,7 @@ describe("SnapshotTaker", () => {
     await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 1);
     world.store.free = SPACE_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
+    world.reach({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.runUntilIdle();
     assert.deepEqual(world.compacted, [12, 20], "replicated entries first");
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
@@ -321,7 +345,7 @@ describe("SnapshotTaker", () => {
     const meta = { lastIncludedIndex: index, lastIncludedTerm: term, configuration };
     world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
     world.store.free = 0;
-    world.taker.reclaimSpace();
+    void world.space.check();
     await world.clock.runUntilIdle();
     assert.deepEqual(world.compacted, [20]);
   });
@@ -330,11 +354,11 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
+    world.reach({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.runUntilIdle();
     assert.deepEqual(world.indexes, [20], "there is space for more entries");
     world.store.free = 4 * SPACE_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(22), appliedBytes: 3 * SPACE_CHECK_BYTES });
+    world.reach({ ...positionAt(22), appliedBytes: 3 * SPACE_CHECK_BYTES });
     await world.clock.runUntilIdle();
     assert.deepEqual(world.indexes, [20, 22]);
   });
@@ -377,6 +401,22 @@ describe("SnapshotTaker", () => {
     await world.clock.runUntilIdle();
     await world.clock.pass(60_000);
     assert.deepEqual(world.indexes, [10, 10]);
+  });
+
+  it("doubles the delay after each failed snapshot, from a second to a minute", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    for (const seconds of [1, 2, 4, 8, 16, 32, 60, 60]) {
+      world.store.complete(new StorageError("broken by a test"));
+      await world.clock.runUntilIdle();
+      const count = world.indexes.length;
+      await world.clock.pass(1_000 * seconds - 1);
+      world.applied(10);
+      await world.clock.pass(1);
+      assert.equal(world.indexes.length, count, `before ${seconds} s`);
+      world.applied(10);
+      assert.equal(world.indexes.length, count + 1, `after ${seconds} s`);
+    }
   });
 
   it("survives a state machine that throws", async () => {
@@ -474,9 +514,8 @@ describe("a database whose snapshot has failed for lack of space", () => {
   async function failed() {
     const world = new TakerWorld({ snapshotBytes: BYTES });
     const snapshots = { ...world.gate.store.snapshots, snapshotBytes: BYTES };
-    Object.assign(world.gate.store, { database: {}, snapshots });
-    const apply = (index: Index) =>
-      world.taker.applied({ ...positionAt(index), appliedBytes: BYTES });
+    Object.assign(world.gate.store, { database: { databaseBytes: BYTES }, snapshots });
+    const apply = (index: Index) => world.reach({ ...positionAt(index), appliedBytes: BYTES });
     world.store.free = BYTES;
     apply(10);
     world.store.complete(new StorageError("Full"));
@@ -520,7 +559,7 @@ describe("SnapshotTaker with a replaced snapshot that is still open", () => {
   it("closes its readers if the log lacks space", () => {
     const world = new TakerWorld();
     world.log.shortage = { reason: "quota", isDisk: true, neededBytes: 1, freeBytes: null };
-    world.taker.reclaimSpace();
+    void world.space.check();
     assert.equal(world.store.readers.closeCount, 1);
   });
 
@@ -539,14 +578,14 @@ describe("a database that a change is shrinking", () => {
   /** The file and its last snapshot have 400 MiB, and the disk has little more than that free. */
   async function shrinking() {
     const world = new TakerWorld({ snapshotBytes: 4096 * MIB });
-    const database = { shrinkTargetBytes: null as number | null };
+    const database = { databaseBytes: 400 * MIB, shrinkTargetBytes: null as number | null };
     const snapshots = { ...world.gate.store.snapshots, snapshotBytes: 400 * MIB };
     Object.assign(world.gate.store, { database, snapshots });
     let keptBytes = 0;
     world.log.keepFree = (bytes) => void (keptBytes = bytes);
     /** Returns the log's reserve in MiB. */
     const apply = async (index: Index, appliedMib: number) => {
-      world.taker.applied({ ...positionAt(index), appliedBytes: appliedMib * MIB });
+      world.reach({ ...positionAt(index), appliedBytes: appliedMib * MIB });
       await world.clock.runUntilIdle();
       return keptBytes / MIB;
     };
@@ -566,14 +605,14 @@ describe("a database that a change is shrinking", () => {
     assert.deepEqual(world.indexes, [10]);
   });
 
-  it("restores the reserve after an interruption only when it fits", async () => {
+  it("keeps the full reserve after an interruption if it fits, and otherwise none", async () => {
     const { world, database, apply } = await shrinking();
     await apply(12, 11);
     database.shrinkTargetBytes = null;
     world.store.free = 300 * MIB;
-    assert.equal(await apply(13, 30), 150);
+    assert.equal(await apply(13, 30), 0);
     world.store.free = 900 * MIB;
-    assert.equal(await apply(14, 50), 400);
+    assert.equal(await apply(14, 50), 400 + 32);
   });
 });
 
@@ -584,13 +623,13 @@ describe("a large pending change of a database", () => {
   /** A change of 300 MiB has made the first snapshot due at index 10. */
   async function postponed(settings: ConstructorParameters<typeof TakerWorld>[0] = {}) {
     const world = new TakerWorld(settings);
-    const database = { pendingChangeBytes: 300 * MIB };
+    const database = { databaseBytes: 0, pendingChangeBytes: 300 * MIB };
     const snapshots = { ...world.gate.store.snapshots, snapshotBytes: 300 * MIB };
     Object.assign(world.gate.store, { database, snapshots });
     const checks = { awaitsReplay: false };
     const apply = async (index: Index, appliedMib: number) => {
       const position = { ...positionAt(index), appliedBytes: appliedMib * MIB };
-      world.driver.recheckSnapshot = () => world.taker.applied(position, checks.awaitsReplay);
+      world.driver.recheckSnapshot = () => world.reach(position, checks.awaitsReplay);
       world.driver.recheckSnapshot();
       await world.clock.runUntilIdle();
     };
@@ -604,7 +643,7 @@ describe("a large pending change of a database", () => {
 
   it("postpones the snapshot until its flush ends, and the log reserves space for it", async () => {
     const { world, database, keptBytes } = await postponed();
-    assert.equal(keptBytes, 300 * MIB);
+    assert.equal(keptBytes, 300 * MIB + SPACE_RESERVE_BYTES);
     database.pendingChangeBytes = 0;
     await world.clock.pass(RECHECK_MS);
     assert.deepEqual(world.indexes, [10]);

@@ -307,24 +307,14 @@ describe("a log without free disk space", () => {
     });
   });
 
-  it("does not use space reserved with keepFree, unless the reservation never fitted on the disk", async () => {
+  it("does not use space reserved with keepFree, even if the reservation never fitted on the disk", async () => {
     await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
       const append = (firstIndex: number) =>
         appendDurably(log, largeBatch({ firstIndex, count: 4 }));
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 3 * SEGMENT_BYTES;
-      // The reservation exceeds the free space, so the log ignores it.
       log.keepFree(4 * SEGMENT_BYTES);
-      await append(3);
-      await sleep(machine, 100);
-      assert.equal(log.shortage, null);
-
-      machine.disk.faults.capacityBytes = machine.disk.usedBytes + 9 * SEGMENT_BYTES;
-      log.keepFree(SEGMENT_BYTES);
-      await append(7);
-      await sleep(machine, 100);
-      log.keepFree(machine.disk.faults.capacityBytes - machine.disk.usedBytes);
-      const synced = append(11);
+      const synced = append(3);
       await sleep(machine, 10 * SPACE_RETRY_MS);
       assert.match(log.shortage!.reason, /the remaining disk space is reserved for a snapshot/);
       log.keepFree(0);

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
-import { READER_MARGIN_BYTES } from "../../../../src/core/storage/snapshots/open_readers.ts";
+import { READER_MARGIN_BYTES } from "../../../../src/base/limits.ts";
 import type { StoredSnapshot } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
-import { UsageMeter } from "../../../../src/server/node/status/usage_meter.ts";
+import { SpaceMeter } from "../../../../src/core/driver/space_meter.ts";
 import { machineName } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
@@ -78,19 +78,14 @@ describe("the reader of a snapshot", () => {
   it("does not make the disk appear smaller", async () => {
     const { world, runtime, disk, store, first, replace } = await storeWithReader(100_000);
     await replace();
-    const deps = {
-      runtime,
-      ...runtime,
-      directory: { path: "/data" },
-      storage: { snapshots: store },
+    const options = {
+      directory: { files: runtime.files, path: "/data" },
+      clock: runtime.clock,
+      snapshots: store,
     };
-    const meter = new UsageMeter(deps as never, null as never);
-    const consensus = { configuration: metaOf(1).configuration, nodeId: 1 };
-    const driver = { consensus, gate: { store: {} } };
-    void meter.watchDisks(driver as never, new AbortController().signal);
-    await pass(world, 1_000);
+    const usableBytes = await settle(world, new SpaceMeter(options as never, null!).usableBytes());
     // Unlike a real disk, the simulated one frees a removed file at once.
-    assert.equal(meter.diskBytes, disk.faults.capacityBytes + first.totalBytes);
+    assert.equal(usableBytes, disk.faults.capacityBytes + first.totalBytes);
   });
 });
 

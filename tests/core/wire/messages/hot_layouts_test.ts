@@ -144,9 +144,16 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife, candidacy });
   });
 
+  it("the keepalive of an overdrawn node", () => {
+    const signOfLife = { receivedBytes: 2, intervalMs: 3, isOverdrawn: true };
+    const frame = encodePeerMessage({ type: "signOfLife", ...signOfLife });
+    assert.deepEqual(fieldsOf(viewFramed(frame, peer), peer.body), { signOfLife });
+    assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife });
+  });
+
   it("a keepalive with a candidacy, in the shorter layout of release 0.7.0", () => {
     const current = layouts.peerSignOfLifeLayout;
-    const added = ["leaderPriority", "connectedVoters", "declinesLeadership"];
+    const added = ["leaderPriority", "connectedVoters", "declinesLeadership", "isOverdrawn"];
     const unchecked = current.body.unchecked.filter(({ name }) => !added.includes(name));
     const layout = { ...current, dataWords: 2, body: { ...current.body, unchecked } };
     const fields = peer.body.fields.map((field) =>

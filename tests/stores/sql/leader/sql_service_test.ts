@@ -51,6 +51,16 @@ const WAL = "data/database-wal";
 const READ_ONLY = "BEGIN TRANSACTION READONLY";
 const WRITER: ServiceCaller = { name: "app", may: "write" };
 
+/** A node with plenty of space. */
+function hostDiskSpace() {
+  return {
+    freeBytes: () => Promise.resolve(2 ** 30),
+    isFreeingSpace: () => false,
+    isRestricted: () => false,
+    prepareChange: () => Promise.resolve(),
+  };
+}
+
 async function started(limits: Partial<StoreLimits> = {}) {
   const host = new PageHost();
   const { clock, random } = host.runtime;
@@ -542,19 +552,6 @@ describe("the SQL service's limits on space", () => {
     assert.deepEqual(codes, ["", "", "disk_low", ""]);
   });
 
-  it("warns if a snapshot has not fitted for a while, as after an interrupted shrink", async () => {
-    const { host, machine, run } = await started(LARGE);
-    await run("INSERT 1 300; close");
-    const codes = [];
-    // The file has 1.2 MiB. Its used pages are far below every limit.
-    Object.defineProperty(machine, "usedBytes", { value: 0 });
-    for (const free of [1, 1, 1, 2]) {
-      await host.run(machine.disksMeasured(5 * MIB, 5 * MIB, free * MIB));
-      codes.push(noteCodes(machine));
-    }
-    assert.deepEqual(codes, ["", "", "disk_low", ""]);
-  });
-
   it("discards a change that the disks have no space to replicate", async () => {
     const { host, machine, run, list } = await started(LARGE);
     await run("INSERT 1 4200; close");
@@ -811,6 +808,28 @@ describe("the SQL service, for a migration", () => {
     machine.files.context.files.freeBytes = () => Promise.resolve(0);
     const { code, message } = await host.run(migration) as SqlFailure;
     assert.deepEqual([code, /\d{4}MiB/.test(message)], ["SQLITE_FULL", true]);
+  });
+
+  it("continues a statement if replaced snapshots hold the space that the disk lacks", async () => {
+    const { host, node, machine, send } = await startedLarge();
+    Object.assign(node, { diskSpace: hostDiskSpace() });
+    const migration = send("CREATE INDEX; SELECT slow 7000; close");
+    await host.advance(500);
+    machine.files.context.files.freeBytes = () => Promise.resolve(0);
+    assert.equal(codesOf(await host.run(migration)), "ok,ok");
+  });
+
+  it("delays writes for ten seconds at most while the node frees space, and serves reads", async () => {
+    const { host, node, send, list } = await started();
+    let isFreeing = true;
+    Object.assign(node, { diskSpace: { ...hostDiskSpace(), isFreeingSpace: () => isFreeing } });
+    const early = send("INSERT 1; close");
+    await host.advance(5_000);
+    const late = send("INSERT 2; close");
+    assert.equal(codesOf(await host.run(early)), "SQLITE_FULL");
+    assert.deepEqual(await list(), []);
+    isFreeing = false;
+    assert.deepEqual([codesOf(await host.run(late)), await list()], ["ok", [2]]);
   });
 
   it("names the migration until it is replicated, and expires only the queued writes", async () => {

@@ -158,6 +158,13 @@ export class SystemFileSystem implements FileSystem {
     return found.blocks > 0 ? diskBytes(found).freeBytes : null;
   }
 
+  async capacityBytes(path: string): Promise<number | null> {
+    const found = await withFileError({ verb: "read the size of", path }, () => statfs(path));
+    if (found.blocks === 0) return null;
+    const reservedBlocks = found.bfree - found.bavail;
+    return diskBytes({ ...found, blocks: found.blocks - reservedBlocks }).totalBytes;
+  }
+
   /** File systems that allocate inodes on demand report zero for both counts. */
   async lacksInodes(path: string): Promise<boolean> {
     const found = await statfs(path).catch(() => null);

@@ -183,7 +183,7 @@ describe("raft start --restore", () => {
   });
 
   it("never reuses a revision if the same backup is restored twice", async () => {
-    const world = await lostCluster(7);
+    const world = await lostCluster(9);
     const revisions: number[] = [];
     for (const data of ["first", "second"]) {
       world.startNode(1, `--bootstrap ${BACKUP} --restore latest --new --data ${data}`);

@@ -1,0 +1,365 @@
+/**
+ * The owner of a running node's disk space. It decides when to measure the disk (space_meter.ts), and
+ * carries out the plan of space_plan.ts, which defines the terms and the invariant.
+ *
+ * If space is low, the node first takes the steps that need none. It deletes older snapshots, and
+ * compacts the log up to the newest one. It then takes the next snapshot early, while that still
+ * fits. The log leaves the space for that snapshot, even if it must briefly stop writes to do so.
+ *
+ * @module
+ */
+import {
+  LOG_GROWTH_BYTES_MAX,
+  READER_MARGIN_BYTES,
+  SPACE_CHECK_BYTES,
+  SPACE_RESERVE_BYTES,
+  STATE_FREE_BYTES_MIN,
+} from "../../base/limits.ts";
+import type { Note } from "../../base/note_codes.ts";
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { StateChunks } from "../storage/snapshots/snapshot_store.ts";
+import type { Inbox } from "./inbox.ts";
+import type { LogWriter } from "./log_writer.ts";
+import { describeMissingSpace } from "./space_messages.ts";
+import { SpaceMeter, type SpaceMeterDriver, type SpaceOptions } from "./space_meter.ts";
+import { planSpace, type SpacePlan, type SpaceSizes } from "./space_plan.ts";
+import type { SpaceProbe } from "./space_probe.ts";
+
+/** No entry starts a check on a full disk, in a paused import, or after a flush. */
+const RECHECK_MS = 500;
+
+/** After this many failed snapshots in a row, writes no longer wait for the next attempt. */
+const AWAITED_FAILURES_MAX = 2;
+
+const FIRST_PLAN: SpacePlan = {
+  availableBytes: Infinity,
+  headroomBytes: 0,
+  marginBytes: SPACE_RESERVE_BYTES,
+  waivedReserveBytes: null,
+  needsSnapshot: false,
+  releasesScratch: false,
+  isOverdrawn: false,
+};
+
+interface DiskSpaceDriver extends Inbox, SpaceMeterDriver {
+  readonly applyLoop: { readonly appliableIndex: number; setPaused(isPaused: boolean): void };
+  readonly logWriter: Pick<LogWriter, "stateDiskShortage">;
+  readonly spaceProbe: Pick<SpaceProbe, "failure">;
+  readonly snapshotIntake: { readonly isReceiving: boolean; discardIfAbandoned(): Promise<void> };
+  readonly snapshotFaults: { readonly readings: { readonly notReceived: boolean } };
+}
+
+export class DiskSpace {
+  notes: Note[] = [];
+  readonly meter: SpaceMeter;
+  readonly #options: SpaceOptions;
+  readonly #driver: DiskSpaceDriver;
+  #plan = FIRST_PLAN;
+  #isLow = false;
+  /** The space that the log leaves for scratch to grow into. */
+  #scratchMarginBytes: number;
+  /** The last value that the log has received, or -1 before the first. */
+  #reserveBytes = -1;
+  /** The applied bytes and the size of the state at which the last checks became due. */
+  #appliedBytesAtCheck = 0;
+  #stateBytesAtCheck = Infinity;
+  /** Set from a large change or a growth of the database until a check has found enough space. */
+  #changeBytes: number | null = null;
+  #checking: Promise<void> | null = null;
+  #isCheckDue = false;
+  /** The size of the last refused snapshot if it would fit after the node has freed space, or 0. */
+  #refusedBytes = 0;
+  #releasing: Promise<void> | null = null;
+  #isApplyPaused = false;
+  #isStopped = false;
+  #recheckTimer: TimerHandle | null = null;
+
+  constructor(options: SpaceOptions, driver: DiskSpaceDriver) {
+    this.#options = options;
+    this.#driver = driver;
+    this.meter = new SpaceMeter(options, driver);
+    this.#scratchMarginBytes = options.gate.store.database === null ? 0 : SPACE_RESERVE_BYTES;
+  }
+
+  get isOverdrawn(): boolean {
+    return this.#plan.isOverdrawn;
+  }
+
+  /** True while the node frees space with steps that further writes would endanger. */
+  get isFreeingSpace(): boolean {
+    return this.#awaitsSnapshot || this.isReleasingScratch;
+  }
+
+  get isReleasingScratch(): boolean {
+    return this.#releasing !== null;
+  }
+
+  /** True if space is low, but a shortage would probably end soon without an operator. */
+  get isShortageBrief(): boolean {
+    const isLow = this.#isLow || this.#isBlocked;
+    if (!isLow || this.#driver.spaceProbe.failure !== null) return false;
+    return this.#awaitsSnapshot || this.#plan.availableBytes >= STATE_FREE_BYTES_MIN;
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    this.#options.log.watchAllocations?.(() => this.#updatePlan());
+    this.updateReserve();
+    void this.check();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    if (this.#recheckTimer !== null) this.#options.clock.clearTimer(this.#recheckTimer);
+  }
+
+  /** Call it after each batch of applied entries. */
+  applied(appliedBytes: number): void {
+    const hasGrown = this.#options.gate.store.database !== null && this.#noteGrowth();
+    if (!hasGrown && appliedBytes - this.#appliedBytesAtCheck < SPACE_CHECK_BYTES) return;
+    this.#appliedBytesAtCheck = appliedBytes;
+    void this.check();
+  }
+
+  /** Starts a snapshot if none would fit after a change of `bytes`. See `isFreeingSpace`. */
+  prepareChange(bytes: number): Promise<void> {
+    this.#changeBytes = bytes;
+    return this.check();
+  }
+
+  /** Frees scratch if a requested snapshot needs that. Returns null if there is clearly no need. */
+  prepareSnapshot(): Promise<void> | null {
+    if (!this.#isLow || this.#options.gate.store.database === null) return null;
+    return this.meter.measure().then(({ freeBytes, scratchBytes, snapshot: { bytesMin } }) => {
+      const needsScratch = freeBytes < bytesMin + SPACE_CHECK_BYTES;
+      if (needsScratch && freeBytes + scratchBytes >= bytesMin) return this.#releaseScratch();
+    });
+  }
+
+  /** Frees space if that lets the node receive a snapshot of this size, which it has just refused. */
+  async makeRoomToReceive(bytes: number): Promise<void> {
+    const { log, snapshots: { latest } } = this.#options;
+    const { freeBytes, scratchBytes } = await this.meter.measure();
+    const growthBytes = this.#driver.snapshotTaker.nextBytes() - (latest?.totalBytes ?? 0);
+    const freeableBytes = scratchBytes + (log.usage?.bytes ?? 0) - growthBytes;
+    this.#refusedBytes = freeBytes < bytes && bytes <= freeBytes + freeableBytes ? bytes : 0;
+    await this.check();
+  }
+
+  /** Makes a log that lacks space try again now. By itself, it may wait for many seconds. */
+  retryAllocation(): void {
+    if (!this.#isStopped) this.#options.log.keepFree?.(Math.max(0, this.#reserveBytes));
+  }
+
+  /**
+   * True if a new snapshot would replace one whose transfer is advancing, and the disk cannot hold
+   * both beside the space for the following one.
+   */
+  async wouldEndangerTransfer(): Promise<boolean> {
+    const { snapshots } = this.#options;
+    const isCurrent = (snapshots.latest?.meta.lastIncludedIndex ?? 0) >= this.#driver.appliedIndex;
+    if (isCurrent || !snapshots.readers?.isAdvancing) return false;
+    const freeBytes = await snapshots.freeBytes() ?? Infinity;
+    return freeBytes < 2 * this.#driver.snapshotTaker.nextBytes() + READER_MARGIN_BYTES;
+  }
+
+  /** Counts the written bytes of a snapshot, so that the log leaves space only for the rest. */
+  track(chunks: StateChunks, running: { bytes: number; writtenBytes: number }): StateChunks {
+    void this.#options.snapshots.readers?.makeSpace(running.bytes);
+    this.updateReserve();
+    const next = (): IteratorResult<Uint8Array, void> => {
+      const chunk = chunks.next();
+      if (chunk.done !== true) running.writtenBytes += chunk.value.length;
+      this.updateReserve();
+      return chunk;
+    };
+    return { ...chunks, next };
+  }
+
+  /** Passes the current reserve to the log. A log that lacks space retries if it has changed. */
+  updateReserve(): void {
+    const wantedBytes = this.#plan.waivedReserveBytes ?? this.#usualReserveBytes;
+    const bytes = Math.max(0, wantedBytes - this.meter.replacedBytes);
+    if (bytes === this.#reserveBytes || this.#isStopped) return;
+    this.#options.log.keepFree?.(this.#reserveBytes = bytes);
+  }
+
+  /** Frees space if it is low. Resolves after a check that starts now or later. */
+  check(): Promise<void> {
+    const { log, snapshots: { readers } } = this.#options;
+    // A quota does not show in the free space, which the readers check themselves.
+    if (log.shortage?.isDisk || this.#driver.spaceProbe.failure) void readers?.closeReplaced();
+    this.#isCheckDue = true;
+    return this.#checking ??= this.#runDueChecks();
+  }
+
+  /** Under a quota, a snapshot seems to fit, but every attempt fails. */
+  get #awaitsSnapshot(): boolean {
+    const failureCount = this.#driver.snapshotTaker.failure?.count ?? 0;
+    return this.#plan.needsSnapshot && failureCount < AWAITED_FAILURES_MAX;
+  }
+
+  get #incomingBytes(): number {
+    const { snapshotFaults, isLeader } = this.#driver;
+    const isRefusing = this.#refusedBytes > 0 && !isLeader && snapshotFaults.readings.notReceived;
+    return isRefusing ? this.#refusedBytes : 0;
+  }
+
+  get #isBlocked(): boolean {
+    return this.#options.log.shortage?.isDisk === true ||
+      this.#driver.logWriter.stateDiskShortage !== null || this.#incomingBytes > 0;
+  }
+
+  /** While a change shrinks the database, the next snapshot counts at the new size. */
+  get #usualReserveBytes(): number {
+    const taker = this.#driver.snapshotTaker;
+    if (taker.running !== null) {
+      const leftBytes = Math.max(0, taker.running.bytes - taker.running.writtenBytes);
+      return leftBytes + this.#followingSnapshotGrowth + this.#scratchMarginBytes;
+    }
+    return this.#options.gate.store.database?.shrinkTargetBytes ??
+      taker.nextBytes(this.#plan.marginBytes) + this.#scratchMarginBytes;
+  }
+
+  /** The following snapshot needs this much more than the deletion of the stored one frees. */
+  get #followingSnapshotGrowth(): number {
+    const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
+    return Math.max(0, this.#driver.snapshotTaker.nextBytes(this.#plan.marginBytes) - latestBytes);
+  }
+
+  /**
+   * Returns true if the database has grown enough for a check. A follower cannot delay a change
+   * before it is in the log, so it counts the staged pages too, and applies no more until the check.
+   */
+  #noteGrowth(): boolean {
+    const { isLeader, snapshotTaker } = this.#driver;
+    this.updateReserve();
+    const bytes = isLeader
+      ? this.#options.gate.store.database!.databaseBytes
+      : snapshotTaker.nextBytes();
+    const grownBytes = bytes - this.#stateBytesAtCheck;
+    if (grownBytes >= 0 && grownBytes < SPACE_CHECK_BYTES) return false;
+    this.#stateBytesAtCheck = bytes;
+    if (grownBytes < 0) return false;
+    this.#changeBytes ??= 0;
+    const mayBeUnsafe = this.#plan.headroomBytes - 2 * grownBytes < 2 * SPACE_RESERVE_BYTES;
+    if (!isLeader && mayBeUnsafe) this.#setApplyPaused(true);
+    return true;
+  }
+
+  #setApplyPaused(isPaused: boolean): void {
+    if (isPaused === this.#isApplyPaused) return;
+    this.#driver.applyLoop.setPaused(this.#isApplyPaused = isPaused);
+  }
+
+  async #runDueChecks(): Promise<void> {
+    try {
+      do {
+        this.#isCheckDue = false;
+        if (!this.#isStopped && !this.#driver.isRestoring) await this.#removeCoveredData();
+        await this.#updatePlan();
+      } while (this.#isCheckDue && !this.#isStopped);
+    } catch (error) {
+      this.#driver.fail(error);
+    }
+    this.#checking = null;
+  }
+
+  async #updatePlan(): Promise<void> {
+    const driver = this.#driver;
+    if (this.#isStopped) return;
+    if (this.#isLow) await driver.snapshotIntake.discardIfAbandoned();
+    const sizes = {
+      ...await this.meter.measure(),
+      changeBytes: this.#changeBytes,
+      incomingBytes: this.#incomingBytes,
+      isBlocked: this.#isBlocked,
+    };
+    if (this.#isStopped) return;
+    const wasFreeingSpace = this.isFreeingSpace;
+    // The sizes of the state are wrong during a restore.
+    if (!driver.isRestoring) this.#carryOut(planSpace(sizes), sizes);
+    // A leader delays writes before they enter the log, and must apply its log to serve reads.
+    if (!this.#awaitsSnapshot || driver.isLeader) this.#setApplyPaused(false);
+    if (wasFreeingSpace || this.#isLow) driver.wake();
+    if (this.#isLow || driver.isRestoring || driver.snapshotTaker.failure !== null) {
+      this.#recheckTimer ??= this.#options.clock.setTimer(() => {
+        this.#recheckTimer = null;
+        void this.check();
+      }, RECHECK_MS);
+    }
+  }
+
+  /** Removes what the newest snapshot or the applied state makes unnecessary, while space is low. */
+  async #removeCoveredData(): Promise<void> {
+    const { log, snapshots } = this.#options;
+    const { snapshotTaker } = this.#driver;
+    if (!this.#isSpaceLow(await this.meter.freeBytes())) return;
+    await snapshots.removeOlder?.();
+    // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
+    const latestIndex = snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    const covered = Math.min(latestIndex, this.#driver.appliedIndex, log.lastIndex);
+    const { firstIndex } = log;
+    // Remove the entries that healthy followers still need only as a last resort, because those
+    // followers would then need a snapshot.
+    for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
+      if (this.#isSpaceLow(await this.meter.freeBytes())) {
+        await snapshotTaker.truncateLogPrefix(index);
+      }
+    }
+    if (log.firstIndex > firstIndex) this.retryAllocation();
+  }
+
+  /** True if the log may soon use up the space that the next snapshot needs. */
+  #isSpaceLow(freeBytes: number): boolean {
+    const snapshotBytes = this.#driver.snapshotTaker.nextBytes();
+    const logGrowthBytes = SPACE_RESERVE_BYTES + Math.min(snapshotBytes, LOG_GROWTH_BYTES_MAX);
+    return this.#isBlocked ||
+      freeBytes < snapshotBytes + this.#followingSnapshotGrowth + logGrowthBytes;
+  }
+
+  #carryOut(plan: SpacePlan, sizes: SpaceSizes): void {
+    const { gate: { store } } = this.#options;
+    const { snapshotTaker: taker, snapshotIntake: { isReceiving } } = this.#driver;
+    // The delay after a failure is for an unchanged situation.
+    if (this.#plan.headroomBytes < 0 && plan.headroomBytes >= 0) taker.endDelay();
+    // The leader's snapshot uses the space of the node's own, and replaces it.
+    this.#plan = isReceiving ? { ...plan, isOverdrawn: false } : plan;
+    const lacksSpace = plan.headroomBytes < 0 && !isReceiving;
+    const hasDatabase = store.database !== null;
+    this.notes = lacksSpace
+      ? [{ code: "disk_low", message: describeMissingSpace({ ...sizes, ...plan, hasDatabase }) }]
+      : [];
+    this.#isLow = plan.needsSnapshot || this.#isSpaceLow(sizes.freeBytes);
+    // When the space returns, it may suffice for the snapshot, but not for a write before it.
+    if (plan.headroomBytes < 0) this.#changeBytes = 0;
+    else if (!plan.needsSnapshot && !this.#isCheckDue) this.#changeBytes = null;
+    if (hasDatabase) {
+      // Without this margin, the log would take the freed scratch, which the next change needs again.
+      const keptScratchBytes = plan.releasesScratch ? 0 : sizes.scratchBytes;
+      this.#scratchMarginBytes = Math.max(0, plan.marginBytes - keptScratchBytes);
+    }
+    this.updateReserve();
+    if (plan.releasesScratch) void this.#releaseScratch();
+    if (this.#isLow && this.#shouldBeginSnapshot(plan, sizes)) taker.beginEarly();
+  }
+
+  #shouldBeginSnapshot(plan: SpacePlan, sizes: SpaceSizes): boolean {
+    const { freeBytes, snapshot, shrinkTargetBytes } = sizes;
+    const taker = this.#driver.snapshotTaker;
+    if (taker.hasShrunk) return true;
+    // Without an estimate, only another attempt shows whether a deletion has helped.
+    if (taker.failure?.lacksSpace && this.#options.gate.snapshotBytes === null) return true;
+    if (plan.needsSnapshot) return freeBytes >= snapshot.bytesMin;
+    if (shrinkTargetBytes !== null || freeBytes < taker.nextBytes()) return false;
+    const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
+    return taker.freeableLogBytes >= Math.max(SPACE_CHECK_BYTES, latestBytes / 4);
+  }
+
+  #releaseScratch(): Promise<void> {
+    const { database } = this.#options.gate.store;
+    // A failure frees nothing, and the next check tries again.
+    return this.#releasing ??= Promise.resolve(database?.releaseScratch?.()).catch(() => {})
+      .finally(() => this.#releasing = null);
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Measures the sizes from which space_plan.ts decides. That file defines the terms.
+ *
+ * @module
+ */
+import { SCRATCH_BYTES_MIN, SPACE_CHECK_BYTES, SPACE_RESERVE_BYTES } from "../../base/limits.ts";
+import { hasQuorum } from "../consensus/quorum.ts";
+import { ownFileBytes } from "../storage/directory/own_file_bytes.ts";
+import type { DriverOptions } from "./driver_options.ts";
+import type { DriverView } from "./inbox.ts";
+import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
+import { bytesAfterFailure, type SpaceSizes } from "./space_plan.ts";
+
+/** A node learns within this time after its start which entries of its log are committed. */
+const START_MS = 5_000;
+
+export type SpaceOptions = Pick<
+  DriverOptions,
+  "clock" | "consensus" | "directory" | "gate" | "log" | "snapshots" | "transport"
+>;
+
+export interface SpaceMeterDriver extends DriverView {
+  readonly snapshotTaker: SnapshotTaker;
+  readonly applyLoop: { readonly appliableIndex: number };
+}
+
+type MeasuredSizes = Omit<SpaceSizes, "changeBytes" | "incomingBytes" | "isBlocked">;
+
+export class SpaceMeter {
+  readonly #options: SpaceOptions;
+  readonly #driver: SpaceMeterDriver;
+  readonly #startMs: number;
+
+  constructor(options: SpaceOptions, driver: SpaceMeterDriver) {
+    this.#options = options;
+    this.#driver = driver;
+    this.#startMs = options.clock.nowMs();
+  }
+
+  /** The size of the replaced snapshots that are still open. */
+  get replacedBytes(): number {
+    return this.#options.snapshots.readers?.replacedBytes ?? 0;
+  }
+
+  /** Returns the free space including the replaced snapshots, or Infinity if it is unknown. */
+  async freeBytes(): Promise<number> {
+    const freeBytes = await this.#options.snapshots.freeBytes().catch(() => null) ?? Infinity;
+    return freeBytes + this.replacedBytes;
+  }
+
+  /** Returns the disk space that the data directory can use: the free space plus its own files. */
+  async usableBytes(): Promise<number> {
+    return await this.freeBytes() + await ownFileBytes(this.#options.directory);
+  }
+
+  async measure(): Promise<MeasuredSizes> {
+    const { gate: { store }, log } = this.#options;
+    const taker = this.#driver.snapshotTaker;
+    const scratchBytes = await store.database?.scratchBytes?.() ?? 0;
+    const logFreeBytes = await this.#logFreeBytes();
+    const freeBytes = await this.freeBytes();
+    const writtenBytes = taker.running?.writtenBytes ?? 0;
+    const fits = freeBytes + writtenBytes + scratchBytes >= this.#snapshotSize.bytesMax;
+    // The log can take the space of a snapshot only if both are on one disk.
+    const sharesDisk = Math.abs(logFreeBytes - freeBytes) < SPACE_RESERVE_BYTES;
+    const otherBytes = fits || !sharesDisk ? Infinity : await this.#otherBytes(freeBytes);
+    return {
+      freeBytes: freeBytes + writtenBytes,
+      logFreeBytes: logFreeBytes + writtenBytes,
+      // A small rest may be impossible to free, and the node must not wait for it.
+      scratchBytes: scratchBytes < SCRATCH_BYTES_MIN ? Math.min(0, scratchBytes) : scratchBytes,
+      otherBytes,
+      logBytes: log.usage?.bytes ?? 0,
+      snapshot: this.#snapshotSize,
+      shrinkTargetBytes: store.database?.shrinkTargetBytes ?? null,
+      leaderStagedBytes: this.#driver.isLeader ? store.database?.stagedBytes ?? 0 : 0,
+      isSnapshotRunning: taker.running !== null,
+      canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,
+      isApplying: this.#isApplying,
+      wouldRestrictWrites: !fits && store.addsData !== null && !this.#hasQuorumElsewhere,
+    };
+  }
+
+  async #logFreeBytes(): Promise<number> {
+    if (this.#options.log.keepFree === undefined) return Infinity;
+    const { files, path } = this.#options.directory;
+    const freeBytes = await files.freeBytes(`${path}/spare`).catch(() => null) ?? Infinity;
+    return freeBytes + this.replacedBytes;
+  }
+
+  async #otherBytes(freeBytes: number): Promise<number> {
+    const { directory } = this.#options;
+    const path = `${directory.path}/snapshots`;
+    const capacityBytes = await directory.files.capacityBytes?.(path).catch(() => null) ?? Infinity;
+    return Math.max(0, capacityBytes - freeBytes - await ownFileBytes(directory));
+  }
+
+  /** A store without a database is probably as large as its last snapshot, until an attempt fails. */
+  get #snapshotSize(): SpaceSizes["snapshot"] {
+    const { gate, snapshots: { latest } } = this.#options;
+    const taker = this.#driver.snapshotTaker;
+    const nextBytes = taker.running?.bytes ?? taker.nextBytes();
+    const isExact = gate.store.database !== null;
+    let bytesMin = isExact ? nextBytes : Math.min(nextBytes, latest?.totalBytes ?? 0);
+    if (taker.failure?.lacksSpace) {
+      const bytesMax = gate.snapshotBytes ?? Infinity;
+      bytesMin = bytesAfterFailure(taker.failure.writtenBytes, { bytesMin, bytesMax });
+    }
+    // Without the store's own estimate, `nextBytes` also counts every overwritten value.
+    const bytesMax = gate.snapshotBytes === null ? bytesMin : Math.max(bytesMin, nextBytes);
+    return { bytesMin, bytesMax };
+  }
+
+  get #isApplying(): boolean {
+    const { clock, log } = this.#options;
+    const { applyLoop, appliedIndex } = this.#driver;
+    const isStarting = clock.nowMs() < this.#startMs + START_MS;
+    return appliedIndex < (isStarting ? log.lastIndex : applyLoop.appliableIndex);
+  }
+
+  /** True if the other voters can commit entries while this node stores none. */
+  get #hasQuorumElsewhere(): boolean {
+    const { consensus: { configuration }, transport } = this.#options;
+    return configuration.voters.length > 0 && hasQuorum(configuration, (id) => {
+      const peer = transport.stateOf?.(id) ?? null;
+      return peer !== null && peer.isOverdrawn !== true;
+    });
+  }
+
+  /** The log cannot remove its last segment, and a snapshot stores the pages of an incomplete change. */
+  get #wouldSnapshotFreeSpace(): boolean {
+    const { gate: { store: { database } }, log: { usage }, snapshots: { latest } } = this.#options;
+    const taker = this.#driver.snapshotTaker;
+    const [nextBytes, latestBytes] = [taker.nextBytes(), latest?.totalBytes ?? 0];
+    if (!taker.hasNewEntries) return false;
+    if (usage === undefined || nextBytes + SPACE_CHECK_BYTES < latestBytes) return true;
+    const addedBytes = Math.min(database?.stagedBytes ?? 0, Math.max(0, nextBytes - latestBytes));
+    return usage.bytes - usage.bytes / usage.segments > addedBytes;
+  }
+}

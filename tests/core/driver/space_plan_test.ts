@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { planSpace, type SpaceSizes } from "../../../src/core/driver/space_plan.ts";
+
+const MIB = 2 ** 20;
+
+/** Plans for a snapshot of 100 MiB and a log of 80 MiB. All numbers are in MiB. */
+function planFor(changes: Partial<SpaceSizes>) {
+  const sizes = {
+    freeBytes: 200,
+    logFreeBytes: changes.freeBytes ?? 200,
+    scratchBytes: 0,
+    otherBytes: 0,
+    logBytes: 80,
+    shrinkTargetBytes: null,
+    leaderStagedBytes: 0,
+    changeBytes: null,
+    incomingBytes: 0,
+    isBlocked: false,
+    isSnapshotRunning: false,
+    canCompact: true,
+    isApplying: false,
+    wouldRestrictWrites: true,
+    ...changes,
+  };
+  const scaled = Object.entries(sizes)
+    .map(([name, value]) => [name, typeof value === "number" ? value * MIB : value]);
+  const snapshot = { bytesMin: 100 * MIB, bytesMax: 100 * MIB };
+  return planSpace({ ...Object.fromEntries(scaled), snapshot });
+}
+
+describe("the plan for disk space", () => {
+  it("takes a snapshot on a blocked node, and frees scratch only if that snapshot needs it", () => {
+    const stepsAt = (freeBytes: number) => {
+      const plan = planFor({ isBlocked: true, freeBytes, scratchBytes: 60 });
+      return [plan.needsSnapshot, plan.releasesScratch, plan.waivedReserveBytes];
+    };
+    assert.deepEqual([stepsAt(120), stepsAt(90)], [[true, false, null], [true, true, null]]);
+  });
+
+  it("waives the reserve if waiting cannot help", () => {
+    const isWaived = (sizes: Partial<SpaceSizes>) => planFor(sizes).waivedReserveBytes === 0;
+    assert.ok(isWaived({ freeBytes: 99 }), "the snapshot does not fit");
+    assert.ok(isWaived({ logFreeBytes: 50 }), "the log is on a smaller disk");
+    const blocked = { freeBytes: 110, isBlocked: true, canCompact: false };
+    assert.ok(isWaived(blocked), "nothing is left to compact");
+    assert.ok(!isWaived({ ...blocked, isApplying: true }), "a later snapshot can compact");
+  });
+
+  it("keeps no margin on a disk that has no space for it beside the shortest log", () => {
+    const margins = [80, 20].map((logBytes) => planFor({ freeBytes: 110, logBytes }).marginBytes);
+    assert.deepEqual(margins, [32 * MIB, 0]);
+  });
+
+  it("finds a node overdrawn only if its log is to blame", () => {
+    const isOverdrawn = (sizes: Partial<SpaceSizes>) =>
+      planFor({ freeBytes: 60, ...sizes }).isOverdrawn;
+    assert.ok(isOverdrawn({}));
+    assert.ok(!isOverdrawn({ logBytes: 30 }), "the state has outgrown the disk");
+    assert.ok(!isOverdrawn({ otherBytes: 100 }), "other files have taken the space");
+    assert.ok(!isOverdrawn({ otherBytes: Infinity }), "the other files are unknown");
+    assert.ok(!isOverdrawn({ shrinkTargetBytes: 30 }), "the snapshot after the shrink fits");
+  });
+
+  it("keeps the snapshot possible after other files on a node that the leader does not protect", () => {
+    const sizes = { freeBytes: 60, otherBytes: 70 };
+    assert.equal(planFor(sizes).waivedReserveBytes, 0);
+    assert.equal(planFor({ ...sizes, wouldRestrictWrites: false }).waivedReserveBytes, 46 * MIB);
+  });
+
+  it("takes a snapshot before a change that would use its space, unless it is a shrink", () => {
+    assert.ok(!planFor({ changeBytes: 60 }).needsSnapshot);
+    assert.ok(planFor({ changeBytes: 80 }).needsSnapshot);
+    assert.ok(!planFor({ changeBytes: 80, shrinkTargetBytes: 30 }).needsSnapshot);
+  });
+
+  it("lets the leader's change finish if a snapshot would end it, and still fits afterwards", () => {
+    const blocked = { isBlocked: true, freeBytes: 80, scratchBytes: 30 };
+    assert.equal(planFor({ ...blocked, leaderStagedBytes: 20 }).waivedReserveBytes, 0);
+    assert.ok(planFor({ ...blocked, leaderStagedBytes: 5 }).releasesScratch);
+  });
+
+  it("stops writes and frees scratch if a running snapshot would run out of space", () => {
+    const plan = planFor({ isSnapshotRunning: true, freeBytes: 95, scratchBytes: 60 });
+    assert.deepEqual([plan.needsSnapshot, plan.releasesScratch], [true, true]);
+  });
+});
