@@ -45,6 +45,8 @@ describe("the catalogue of source mutations", () => {
         sqlImport: none,
         sqlLeases: none,
         sqlDisks: none,
+        sqlSpace: none,
+        keysSpace: none,
         followerReads: none,
         billing: none,
         priorities: none,

@@ -22,6 +22,8 @@ export const BATCH_SIZES: Readonly<Record<Simulator, number>> = {
   sqlImport: 10,
   sqlLeases: 10,
   sqlDisks: 10,
+  sqlSpace: 40,
+  keysSpace: 10,
   followerReads: 1,
   billing: 1,
   priorities: 1,

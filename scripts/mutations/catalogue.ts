@@ -16,6 +16,7 @@ import { nodeMutations } from "./node_mutations.ts";
 import { priorityMutations } from "./priority_mutations.ts";
 import { replayMutations } from "./replay_mutations.ts";
 import { retryMutations } from "./retry_mutations.ts";
+import { spaceMutations } from "./space_mutations.ts";
 import { sqlMutations } from "./sql_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
 import { versionMutations } from "./version_mutations.ts";
@@ -37,6 +38,7 @@ export const catalogue: readonly Mutation[] = [
   ...priorityMutations,
   ...replayMutations,
   ...sqlMutations,
+  ...spaceMutations,
   ...storeMutations,
   ...versionMutations,
   ...decoderMutations,

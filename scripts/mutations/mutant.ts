@@ -78,6 +78,8 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     sqlImport: () => [],
     sqlLeases: () => [],
     sqlDisks: () => [],
+    sqlSpace: () => [],
+    keysSpace: () => [],
     followerReads: () => [],
     billing: () => [],
     priorities: () => [],
@@ -98,8 +100,10 @@ function runSeeds(
   const script = join(copy, "scripts/mutations/run_seeds.ts");
   const bun = join(root, "node_modules/.bin/bun");
   const results: SeedResult[] = [];
+  const scalesSizes = run.args[0] === "sqlSpace" || run.args[0] === "keysSpace";
+  const preload = scalesSizes ? ["--preload", "./tests/disk_space/scale_sizes.ts"] : [];
   return new Promise((resolve, reject) => {
-    const child = spawn(bun, [script, ...run.args], {
+    const child = spawn(bun, [...preload, script, ...run.args], {
       cwd: copy,
       stdio: ["ignore", "pipe", "inherit"],
     });

@@ -26,6 +26,8 @@ export type Simulator =
   | "sqlImport"
   | "sqlLeases"
   | "sqlDisks"
+  | "sqlSpace"
+  | "keysSpace"
   | "followerReads"
   | "billing"
   | "priorities"

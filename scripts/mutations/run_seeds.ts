@@ -98,6 +98,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     const { simulateSqlDisks } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSqlDisks(seed);
   },
+  sqlSpace: () => diskSpace("sql"),
+  keysSpace: () => diskSpace("keys"),
   followerReads: async () =>
     (await import("../../tests/stores/sql/follower/compare_follower.ts")).compareFollower,
   billing: async () => {
@@ -121,6 +123,12 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     });
   },
 };
+
+/** mutant.ts preloads the plugin that scales the sizes. */
+async function diskSpace(store: string): Promise<(seed: number) => Promise<void>> {
+  const { simulateDiskSpace } = await import("../../tests/disk_space/simulate_disk_space.ts");
+  return (seed) => simulateDiskSpace(store, seed);
+}
 
 async function deployments(isHasty: boolean): Promise<(seed: number) => Promise<void>> {
   const drain = await detectMicrotaskDrain();

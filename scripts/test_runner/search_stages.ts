@@ -30,6 +30,7 @@ export const SEARCHES: readonly Search[] = [
   { name: "sql_disks", file: `${SQL}/simulate_sql_disks_test.ts`, shards: 4 },
   { name: "sql_leases", file: `${SQL}/simulate_sql_leases_test.ts`, shards: 4 },
   { name: "sql_restore", file: `${SQL}/restore_sql_with_keys_test.ts`, shards: 4 },
+  { name: "disk_space", file: "tests/disk_space/disk_space_test.ts", shards: 4 },
   { name: "archive", file: "tests/server/backup/archive_property_test.ts", shards: 1 },
   { name: "cores", file: "tests/core/consensus/random_test.ts", shards: 2 },
   { name: "clusters", file: "tests/tools/simulator_test.ts", shards: 20 },

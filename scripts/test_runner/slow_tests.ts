@@ -25,6 +25,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/core/observability/simulated_trace_test.ts",
   "tests/stores/key_value/key_value_table_test.ts",
   "tests/core/storage/crash_points_test.ts",
+  "tests/disk_space/disk_space_test.ts",
   "tests/fuzz/fuzz_test.ts",
   "tests/mutations_test.ts",
   "tests/public_api_test.ts",

@@ -19,7 +19,7 @@ const testsOfCommandLine = /^tests\/tools\/cli\//;
 
 /** Tests that read the sources as text, or that run scripts with Bun. */
 const testsOfRepository =
-  /^tests\/(?:scripts\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
+  /^tests\/(?:scripts\/|disk_space\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
 
 export const CONTRACT_TESTS: readonly string[] = [
   "tests/toolchain_test.ts",

@@ -109,6 +109,12 @@ export const SQL_LEASE_SEEDS: Runs = { whole: 400, round: 20, slice: 1 };
 
 export const SQL_RESTORE_SEEDS: Runs = { whole: 400, round: 12, slice: 1 };
 
+/** SQL clusters near the limit of their disks. Each takes about two seconds. */
+export const SQL_SPACE_SEEDS: Runs = { whole: 400, round: 20, slice: 2 };
+
+/** The same for keys, and for typed state. */
+export const ENTRY_SPACE_SEEDS: Runs = { whole: 100, round: 6, slice: 1 };
+
 /** Comparisons of a follower's reads with real SQLite. */
 export const FOLLOWER_READ_SEEDS: Runs = { whole: 20, slice: 2 };
 

@@ -29,6 +29,8 @@ const RUNS: Record<Simulator, counts.Runs> = {
   liveSql: counts.LIVE_SQL_SEEDS,
   sqlImport: counts.SQL_IMPORT_SEEDS,
   sqlDisks: counts.SQL_DISK_SEEDS,
+  sqlSpace: counts.SQL_SPACE_SEEDS,
+  keysSpace: counts.ENTRY_SPACE_SEEDS,
   sqlLeases: counts.SQL_LEASE_SEEDS,
   followerReads: counts.FOLLOWER_READ_SEEDS,
   billing: counts.AGENDA_SEEDS,

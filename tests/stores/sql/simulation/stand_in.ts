@@ -11,6 +11,8 @@
  *
  * `SELECT late MS` waits after it has read the list. A lone query that ends with the word `rows`
  * returns the list as a real Hrana result. Its trace returns `TRACED_KEY`, which no list contains.
+ *
+ * `UPDATE …` commits the pages that `StandIn.planUpdate` returns, and ignores the list.
  */
 import {
   getUint32,
@@ -35,6 +37,7 @@ import {
   STALL_MS,
   type StartSqlProcess,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
+import { WAL_FILE_BYTES_MAX } from "../../../../src/stores/sql/sqlite/child_limits.ts";
 import { classifyHead } from "../../../../src/stores/sql/text/statement_head.ts";
 import {
   TRANSACTION_LOST,
@@ -53,6 +56,14 @@ const TABLE_AT = 16_384;
  * failed write-back and an immediate eviction. The caller must report that failure to the disk.
  */
 type LosesWrite = (pageCount: number) => boolean;
+
+/** The pages that one transaction writes, in the order of their frames. */
+export interface Change {
+  readonly pages: ReadonlyMap<number, Uint8Array>;
+  readonly pageCount: number;
+}
+
+type PlanUpdate = (sql: string, firstPage: Uint8Array) => Change;
 
 export interface Content {
   readonly list: number[];
@@ -104,6 +115,10 @@ class Database {
     if (frame === 0) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
     else this.wal.readNow!(bytes, 32 + (frame - 1) * FRAME_BYTES + 24);
     return bytes;
+  }
+
+  async close(): Promise<void> {
+    for (const file of [this.file, this.wal, this.index]) await file.close();
   }
 
   /** Takes the last commit that a follower has published. */
@@ -164,8 +179,15 @@ class Database {
       pageCount = 2 + extraPages;
       for (let number = 3; number <= pageCount; number += 1) pages.set(number, stamped);
     }
+    this.append({ pages, pageCount });
+    return pages.size;
+  }
+
+  /** Writes one transaction to the WAL. If a write fails, the transaction has no effect. */
+  append({ pages, pageCount }: Change): void {
     let { commits, frames, salt } = this.position;
-    if (this.#isCheckpointed) [frames, salt, this.#checksum] = [0, salt + 1, [0, 0]];
+    let checksum = this.#checksum;
+    if (this.#isCheckpointed) [frames, salt, checksum] = [0, salt + 1, [0, 0]];
     const isWriteLost = this.losesWrite(pages.size);
     const parts = [...pages].flatMap(([number, bytes], at) => {
       const header = new Uint8Array(24);
@@ -174,8 +196,8 @@ class Database {
       putUint32(header, 12, salt);
       const stored = isWriteLost && number === 2 ? this.page(2) : bytes;
       const covered = pages.size > CACHE_PAGES ? stored : bytes;
-      this.#checksum = walChecksum(covered, walChecksum(header.subarray(0, 8), this.#checksum));
-      this.#checksum.forEach((word, at) => putUint32BigEndian(header, 16 + 4 * at, word));
+      checksum = walChecksum(covered, walChecksum(header.subarray(0, 8), checksum));
+      checksum.forEach((word, at) => putUint32BigEndian(header, 16 + 4 * at, word));
       return [header, stored];
     });
     this.wal.write(parts, 32 + frames * FRAME_BYTES);
@@ -195,10 +217,10 @@ class Database {
       salt,
     );
     this.index.write([new Uint8Array(header.buffer)], 0);
+    this.#checksum = checksum;
     this.#isCheckpointed = false;
     this.pageCount = pageCount;
     this.position = { commits: commits + 1, frames: frames + pages.size, salt };
-    return pages.size;
   }
 
   /**
@@ -217,6 +239,7 @@ class Database {
     this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
     if (this.readers.size > 0) return false;
     await this.file.truncate(this.pageCount * PAGE_BYTES);
+    if (this.position.frames * PAGE_BYTES > WAL_FILE_BYTES_MAX) await this.wal.truncate(0);
     this.#isCheckpointed = true;
     return true;
   }
@@ -225,6 +248,8 @@ class Database {
 export class StandIn {
   readonly processes = new Set<SqlProcess>();
   losesWrite: LosesWrite = () => false;
+  /** If it is set, the last process also closes the files, so that a removed WAL frees its space. */
+  planUpdate: PlanUpdate | null = null;
   #database: Promise<Database> | null = null;
 
   constructor(readonly runtime: Pick<Runtime, "clock" | "files" | "random">) {}
@@ -264,7 +289,13 @@ export class StandIn {
           ({ readers }) => streams.forEach((one) => readers.delete(one)),
           () => {},
         );
-        if (this.processes.size === 0) this.#database = null;
+        if (this.processes.size === 0) {
+          const database = this.#database;
+          this.#database = null;
+          if (this.planUpdate) {
+            work = work.then(() => database?.then((one) => one.close(), () => {}));
+          }
+        }
         void work.then(() => deliver(() => listener.exited("killed")));
       },
     };
@@ -332,7 +363,7 @@ export class StandIn {
         continue;
       }
       if (task.type === "run") {
-        const isWrite = /^(BEGIN$|INSERT|CREATE)/.test(sql);
+        const isWrite = /^(BEGIN$|INSERT|UPDATE|CREATE)/.test(sql);
         if (isWrite && task.writes === "deny") {
           stream.results.push({ ...database.content(), error: { code: "SQLITE_READONLY" } });
           continue;
@@ -352,7 +383,8 @@ export class StandIn {
       if (sql === "SELECT forever") return null;
       if (sql.startsWith("SELECT slow")) await sleep(this.runtime.clock, Number(sql.split(" ")[2]));
       const wasReading = stream.state === "reading";
-      execute(sql, stream, database);
+      if (!sql.startsWith("UPDATE")) execute(sql, stream, database);
+      else update(this.planUpdate!(sql, database.page(1)), stream, database);
       hasEndedReadOnly ||= wasReading && stream.state === "idle";
       if (sql.startsWith("SELECT late")) await sleep(this.runtime.clock, Number(sql.split(" ")[2]));
       returnsRows = sql.endsWith(" rows");
@@ -430,6 +462,17 @@ function execute(sql: string, stream: Stream, database: Database): void {
   stream.transactionPages = Math.max(stream.transactionPages, pages);
   const error = fails && { error: { code: isFull ? "SQLITE_FULL" : "SQLITE_CONSTRAINT" } };
   stream.results.push({ ...stream.view ?? database.content(), ...error });
+}
+
+function update(change: Change, stream: Stream, database: Database): void {
+  let isFull = change.pageCount > stream.pagesMax;
+  try {
+    if (!isFull) database.append(change);
+  } catch (error) {
+    if (!(error instanceof FileError) || error.code !== "ENOSPC") throw error;
+    isFull = true;
+  }
+  stream.results.push({ list: [], isTorn: false, ...isFull && { error: { code: "SQLITE_FULL" } } });
 }
 
 export interface Reply {

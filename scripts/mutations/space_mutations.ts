@@ -1,0 +1,100 @@
+/**
+ * Mutations of the rules for disk space.
+ *
+ * @module
+ */
+import type { Mutation } from "./mutation.ts";
+
+const OWNER = "src/core/driver/disk_space.ts";
+const PLAN = "src/core/driver/space_plan.ts";
+
+export const spaceMutations: readonly Mutation[] = [
+  {
+    name: "space_no_reserve",
+    fault: "The log leaves no space for the next snapshot.",
+    simulator: "sqlSpace",
+    file: OWNER,
+    find: "this.#plan.waivedReserveBytes ?? this.#usualReserveBytes",
+    replace: "0",
+  },
+  {
+    name: "space_no_reserve_for_keys",
+    fault: "The log of a key-value store leaves no space for the next snapshot.",
+    simulator: "keysSpace",
+    file: OWNER,
+    find: "this.#plan.waivedReserveBytes ?? this.#usualReserveBytes",
+    replace: "0",
+  },
+  {
+    name: "space_no_scratch_margin",
+    fault: "The log takes the space that the WAL and the journal have freed.",
+    simulator: "sqlSpace",
+    file: OWNER,
+    find: "Math.max(0, plan.marginBytes - keptScratchBytes)",
+    replace: "0",
+  },
+  {
+    name: "space_growth_ignored",
+    fault: "A database grows into the space of its next snapshot.",
+    simulator: "sqlSpace",
+    file: PLAN,
+    find: "return headroomBytes - changeBytes < SPACE_RESERVE_BYTES;",
+    replace: "return false;",
+  },
+  {
+    name: "space_scratch_kept",
+    fault: "A node that rejects writes does not free its WAL and journal.",
+    simulator: "sqlSpace",
+    file: OWNER,
+    find: "if (plan.releasesScratch) void this.#releaseScratch();",
+    replace: "",
+  },
+  {
+    name: "space_no_snapshot_when_blocked",
+    fault: "A node that rejects writes takes no snapshot, although one fits.",
+    simulator: "sqlSpace",
+    file: OWNER,
+    find: "if (plan.needsSnapshot) return freeBytes >= snapshot.bytesMin;",
+    replace: "",
+  },
+  {
+    name: "space_reserve_never_waived",
+    fault: "The log keeps the reserve although waiting cannot help.",
+    simulator: "sqlSpace",
+    file: PLAN,
+    find: "const keepsReserve = fits && fitsBesideLog && canWaitingHelp;",
+    replace: "const keepsReserve = true;",
+  },
+  {
+    name: "space_overdrawn_admits_all",
+    fault: "An overdrawn cluster admits every SQL write.",
+    simulator: "sqlSpace",
+    file: "src/stores/sql/leader/committer.ts",
+    find: "throw new ChangeTooLargeError(OVERDRAWN);",
+    replace: "",
+  },
+  {
+    name: "space_overdrawn_admits_keys",
+    fault: "An overdrawn cluster admits every write of a key.",
+    simulator: "keysSpace",
+    file: "src/core/driver/requests/admission.ts",
+    find: "this.#space.isRestricted && gate.addsData(commandId, command)",
+    replace: "false",
+  },
+  {
+    name: "space_other_files_restrict",
+    fault: "Another program's temporary file makes a node overdrawn.",
+    simulator: "sqlSpace",
+    file: PLAN,
+    find: "missingBytes + SPACE_RESERVE_BYTES <= sizes.otherBytes",
+    replace: "false",
+  },
+  {
+    name: "space_follower_not_heard",
+    fault: "The leader ignores that its followers are overdrawn.",
+    simulator: "sqlSpace",
+    file: "src/server/node/node_parts.ts",
+    find: "isOverdrawn: driver()?.diskSpace.isOverdrawn,",
+    replace: "",
+  },
+];

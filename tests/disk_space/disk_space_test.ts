@@ -1,0 +1,46 @@
+/** Runs simulate_disk_space.ts in a child process, because it needs a build with smaller sizes. */
+import assert from "node:assert/strict";
+import { type ChildProcessByStdio, spawn } from "node:child_process";
+import process from "node:process";
+import { createInterface } from "node:readline";
+import type { Readable, Writable } from "node:stream";
+import { after, describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { ENTRY_SPACE_SEEDS, seedsOf, SQL_SPACE_SEEDS } from "../kit/slice.ts";
+
+const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
+
+const SEEDS = {
+  sql: seedsOf(SQL_SPACE_SEEDS),
+  keys: seedsOf(ENTRY_SPACE_SEEDS),
+  typed: seedsOf(ENTRY_SPACE_SEEDS),
+};
+
+let child: ChildProcessByStdio<Writable, Readable, null> | undefined;
+let lines: AsyncIterator<string>;
+
+/** Returns the fault of the seed, or null. All seeds share one process. */
+async function faultOf(store: string, seed: number): Promise<string | null> {
+  if (child === undefined) {
+    child = spawn(process.execPath, [SCRIPT], { stdio: ["pipe", "pipe", "inherit"] });
+    lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  }
+  child.stdin.write(`${store} ${seed}\n`);
+  const { done, value } = await lines.next();
+  assert.ok(!done, "the simulation has crashed");
+  return JSON.parse(value);
+}
+
+describe("a cluster near the limit of its disks", () => {
+  after(() => void child?.kill());
+
+  for (const [store, seeds] of Object.entries(SEEDS)) {
+    for (const seed of seeds) {
+      it(`keeps writing ${store} data with seed ${seed}`, { timeout: 300_000 }, async () => {
+        const replay = `echo ${store} ${seed} | VERBOSE=1 npx bun tests/disk_space/run_seeds.ts`;
+        const fault = await faultOf(store, seed);
+        assert.ok(fault === null, `${fault}\nTo replay it: ${replay}`);
+      });
+    }
+  }
+});
