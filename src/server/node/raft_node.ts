@@ -588,9 +588,14 @@ export class RaftNode implements ServedNode {
   async triggerSnapshot(): Promise<StoredSnapshot> {
     const { logWriter, snapshotTaker } = this.#requireServer();
     const { latest } = this.#deps.storage.snapshots;
+    if (!logWriter.isDirectoryGone) return await snapshotTaker.trigger();
     // The newest snapshot may be up to date, although its file is lost.
-    if (latest !== null && logWriter.isDirectoryGone) return await snapshotTaker.replace(latest);
-    return await snapshotTaker.trigger();
+    const snapshot =
+      await (latest === null ? snapshotTaker.trigger() : snapshotTaker.replace(latest));
+    // The trailing entries may include a lost segment, and a restart refuses a log with a gap.
+    const { appliedIndex } = this.#requireServer();
+    await snapshotTaker.truncateLogPrefix(Math.min(snapshot.meta.lastIncludedIndex, appliedIndex));
+    return snapshot;
   }
 
   /**

@@ -371,6 +371,17 @@ describe("A node that loses files in its data directory at runtime", () => {
     await lone.stop();
   });
 
+  it("resumes after a requested snapshot has covered a lost segment among the trailing entries", async () => {
+    const lone = await LoneNode.start({ trailingEntries: 1_000 });
+    await lone.fillSegments(4);
+    await lone.remove(lone.pathsIn("log")[1]!);
+    await lone.passCheck();
+    assert.deepEqual(lone.alarms, ["directory_gone"]);
+    await lone.settle(lone.node.triggerSnapshot());
+    await lone.assertIntact();
+    await lone.stop();
+  });
+
   it("ignores the loss of the oldest segment if the snapshot covers it, and compacts past it", async () => {
     const lone = await LoneNode.start({ trailingEntries: 6, rehearsalBytes: 0 });
     await lone.fillSegments(4);
