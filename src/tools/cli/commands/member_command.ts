@@ -223,7 +223,7 @@ export const memberRemove = declareCommand({
     "The node exits with code 8 when it learns of its removal. Its data directory cannot be " +
     "used again: a node with the same id can rejoin only with an empty directory. If the node " +
     "is the leader, it transfers leadership first. The command is refused (exit code 10) if " +
-    "the remaining reachable voters would not be a quorum, because the cluster could then " +
+    "the remaining working voters would not be a quorum, because the cluster could then " +
     "neither accept writes nor undo the removal.",
   examples: {
     "raft member remove 3": "remove node 3 permanently",
