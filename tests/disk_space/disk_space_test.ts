@@ -6,12 +6,15 @@ import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { ENTRY_SPACE_SEEDS, seedsOf, SQL_SPACE_SEEDS } from "../kit/slice.ts";
+import { ENTRY_SPACE_SEEDS, seedsOf, shardOf, SQL_SPACE_SEEDS } from "../kit/slice.ts";
 
 const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
 
+/** The node itself ended a `VACUUM` several times, until its parts had filled the followers' disks. */
+const REPEATED_SHRINK_SEED = 1288758;
+
 const SEEDS = {
-  sql: seedsOf(SQL_SPACE_SEEDS),
+  sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf([REPEATED_SHRINK_SEED])],
   keys: seedsOf(ENTRY_SPACE_SEEDS),
   typed: seedsOf(ENTRY_SPACE_SEEDS),
 };

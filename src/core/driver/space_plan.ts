@@ -70,18 +70,22 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
   const availableBytes = freeBytes + scratchBytes;
   const headroomBytes = availableBytes - snapshot.bytesMin;
   const fits = headroomBytes >= 0;
-  const canCompact = sizes.canCompact && !shouldFinishChange(sizes, headroomBytes);
+  const finishesChange = shouldFinishChange(sizes, headroomBytes);
+  const canCompact = sizes.canCompact && !finishesChange;
   const wouldRunOut = sizes.isSnapshotRunning &&
     freeBytes < snapshot.bytesMin + STATE_FREE_BYTES_MIN;
   const isUrgent = isBlocked || wouldRunOut || isChangeUnsafe(sizes, headroomBytes);
   const needsSnapshot = fits && canCompact && isUrgent;
+  // Without a snapshot, the node frees the WAL of a change only if that change would fail anyway.
+  const logWantsBytes = sizes.leaderStagedBytes > 0 ? STATE_FREE_BYTES_MIN : SPACE_RESERVE_BYTES;
   const wantedBytes = needsSnapshot
     ? snapshot.bytesMin + STATE_FREE_BYTES_MIN
-    : Math.max(SPACE_RESERVE_BYTES, sizes.incomingBytes);
+    : Math.max(logWantsBytes, sizes.incomingBytes);
   const needsScratch = (needsSnapshot || isBlocked) && freeBytes < wantedBytes;
   const releasesScratch = needsScratch && scratchBytes > 0;
   const fitsBesideLog = sizes.logFreeBytes + scratchBytes >= snapshot.bytesMin;
-  const canWaitingHelp = !isBlocked || canCompact || sizes.isApplying;
+  // Even a brief shortage would end the change, because a full leader transfers leadership.
+  const canWaitingHelp = !finishesChange && (!isBlocked || canCompact || sizes.isApplying);
   const keepsReserve = fits && fitsBesideLog && canWaitingHelp;
   // On a very small disk, even the shortest log leaves no space for the margin.
   const fitsMargin = headroomBytes + sizes.logBytes >= 2 * SPACE_RESERVE_BYTES;
@@ -124,7 +128,8 @@ function shouldFinishChange(sizes: SpaceSizes, headroomBytes: number): boolean {
   if (leaderStagedBytes === 0 || sizes.isSnapshotRunning) return false;
   const needsWal = freeBytes < snapshot.bytesMin + STATE_FREE_BYTES_MIN;
   const laterHeadroomBytes = headroomBytes + 2 * leaderStagedBytes;
-  return needsWal && laterHeadroomBytes >= SPACE_RESERVE_BYTES + STATE_FREE_BYTES_MIN;
+  const fitsLater = laterHeadroomBytes >= SPACE_RESERVE_BYTES + STATE_FREE_BYTES_MIN;
+  return needsWal && (fitsLater || sizes.shrinkTargetBytes !== null);
 }
 
 /**

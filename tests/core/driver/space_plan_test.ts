@@ -80,6 +80,12 @@ describe("the plan for disk space", () => {
     assert.ok(planFor({ ...blocked, leaderStagedBytes: 5 }).releasesScratch);
   });
 
+  it("ends no shrink of the leader for the sake of the reserve", () => {
+    const shrink = { freeBytes: 20, scratchBytes: 81, leaderStagedBytes: 5, shrinkTargetBytes: 30 };
+    assert.equal(planFor(shrink).waivedReserveBytes, 0);
+    assert.ok(!planFor({ ...shrink, isBlocked: true }).releasesScratch);
+  });
+
   it("stops writes and frees scratch if a running snapshot would run out of space", () => {
     const plan = planFor({ isSnapshotRunning: true, freeBytes: 95, scratchBytes: 60 });
     assert.deepEqual([plan.needsSnapshot, plan.releasesScratch], [true, true]);

@@ -9,6 +9,7 @@
  * @module
  */
 import { errorMessage, RaftError, RefusedError } from "../../../base/errors.ts";
+import { SPACE_CHECK_BYTES } from "../../../base/limits.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import type { PageFiles } from "../pages/page_files.ts";
@@ -16,7 +17,7 @@ import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { ChangeTooLargeError, Committer, SupersededError } from "./committer.ts";
-import { DISK_FULL, unavailable, WAL_MISMATCH } from "./service_advice.ts";
+import { AWAITS_SNAPSHOT, DISK_FULL, unavailable, WAL_MISMATCH } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalMismatchError } from "./wal_reader.ts";
@@ -88,6 +89,10 @@ export class OpenDatabase {
   }
 
   end(writeFailure: SqlFailure | null = null): void {
+    // Each attempt at a large change leaves its parts in the log, so only the client may repeat it.
+    const { host, machine } = this.#parts;
+    const isLarge = machine.stagedBytes > SPACE_CHECK_BYTES;
+    if (isLarge && host.diskSpace?.isFreeingSpace()) writeFailure ??= AWAITS_SNAPSHOT;
     this.isEnded = true;
     this.#committer.stop();
     this.scheduler.stop(writeFailure);
