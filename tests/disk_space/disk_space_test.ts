@@ -10,11 +10,14 @@ import { ENTRY_SPACE_SEEDS, seedsOf, shardOf, SQL_SPACE_SEEDS } from "../kit/sli
 
 const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
 
-/** The node itself ended a `VACUUM` several times, until its parts had filled the followers' disks. */
-const REPEATED_SHRINK_SEED = 1288758;
+/**
+ * In the first, the leader ended a `VACUUM` several times, until its parts had filled the disks. In
+ * the second, a cancelled import used the reserve as if a snapshot would have ended it.
+ */
+const KEPT_SQL_SEEDS = [1288758, 1289099];
 
 const SEEDS = {
-  sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf([REPEATED_SHRINK_SEED])],
+  sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf(KEPT_SQL_SEEDS)],
   keys: seedsOf(ENTRY_SPACE_SEEDS),
   typed: seedsOf(ENTRY_SPACE_SEEDS),
 };

@@ -73,7 +73,7 @@ export class SpaceMeter {
       logBytes: log.usage?.bytes ?? 0,
       snapshot: this.#snapshotSize,
       shrinkTargetBytes: store.database?.shrinkTargetBytes ?? null,
-      leaderStagedBytes: this.#driver.isLeader ? store.database?.stagedBytes ?? 0 : 0,
+      leaderStagedBytes: store.database?.isReplicatingWal ? store.database.stagedBytes ?? 0 : 0,
       isSnapshotRunning: taker.running !== null,
       canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,
       isApplying: this.#isApplying,

@@ -57,6 +57,8 @@ export interface Store {
     readonly shrinkTargetBytes?: number | null;
     /** The size of the pages of an incomplete change. */
     readonly stagedBytes?: number;
+    /** True while `releaseScratch` would end the leader's incomplete change. */
+    readonly isReplicatingWal?: boolean;
     /** The size of a large change that is incomplete or not yet in the file. Otherwise 0. */
     readonly pendingChangeBytes?: number;
     /** Returns the space that `releaseScratch` would free. It is negative if the file must grow. */

@@ -185,6 +185,7 @@ export class Committer {
         }
       }
     } catch (error) {
+      this.#parts.machine.isReplicatingWal = false;
       this.#isStopped = true;
       this.#onFailure(error);
       this.#parts.host.stopIfAssertion(error);
@@ -218,6 +219,7 @@ export class Committer {
       repeat: (command) => this.#propose(command),
     });
     let part = 0;
+    this.#parts.machine.isReplicatingWal = true;
     const pageCount = await this.#wal.read(this.#committedPosition, target, (pages) => {
       const oldPages = this.#files.borrow(pages.map(({ number }) => number));
       // A slice is smaller than a part, so it completes at most one.
@@ -238,6 +240,7 @@ export class Committer {
     }
     this.#files.noteProposal();
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);
+    this.#parts.machine.isReplicatingWal = false;
     this.#committedVersion += 1;
     this.#committedPosition = target;
     this.#proposedCommits = target.commits;

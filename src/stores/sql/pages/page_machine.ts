@@ -54,6 +54,8 @@ export class PageMachine implements PersistentStateMachine {
   onOversized: () => void = () => {};
   /** True from `RECEIPT_FORMAT` on. Only then may a leader issue tickets and write receipts. */
   areReceiptsOn = false;
+  /** True while the leader proposes a change from SQLite's WAL. An import needs no WAL. */
+  isReplicatingWal = false;
   /** Returns true while this node is the leader and has SQLite open. */
   isOpenOnLeader: () => boolean = () => false;
   /** It is replaced together with the files, which may then belong to another cluster. */
