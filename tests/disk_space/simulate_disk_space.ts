@@ -4,8 +4,7 @@
  *
  * After each write and each step, the next snapshot must fit on every disk. A write must succeed
  * within 15 seconds, and every node must catch up. Other files may break these rules while they
- * exist. An interrupted shrink may break them until the operator has followed the advice. After other
- * files, so may one node of three, or typed state that has grown since its last snapshot.
+ * exist. An interrupted shrink may break them until the operator has followed the advice.
  *
  * scale_sizes.ts must have been loaded first. run_seeds.ts does that.
  */
@@ -219,23 +218,6 @@ class DiskSpaceRun {
     for (const server of crowded) await cluster.crowd(server, 0);
     await cluster.pause(prng.pick([0, 1_000]));
     if (this.#workload.hasUnknownSize) await this.#deleteIfAdvised();
-    else await this.#enlargeOverdrawnMinority();
-  }
-
-  /**
-   * A follower that has fallen behind beside other files must catch up if the others become
-   * overdrawn too. That can take the space of its snapshot, and health must report it.
-   */
-  async #enlargeOverdrawnMinority(): Promise<void> {
-    const { servers } = this.#cluster;
-    const overdrawn = servers.filter((server) => this.#missingBytes(server) > 0);
-    if (overdrawn.length === 0 || 2 * overdrawn.length > servers.length) return;
-    await this.#cluster.pause(3_000);
-    for (const { id, host, running } of overdrawn) {
-      const notes = running!.status().notes.join("; ");
-      assert.match(notes, /enlarge the disk/, `No advice: the notes of node ${id} are "${notes}"`);
-      host.disk.faults.capacityBytes *= 2;
-    }
   }
 
   /**
