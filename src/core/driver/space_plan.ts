@@ -3,7 +3,8 @@
  * current sizes. disk_space.ts measures those sizes, and carries out the plan.
  *
  * The invariant: unless other files take the space or the state outgrows its disk, the next snapshot
- * fits into the available space. Only a shrink of the database may break it, until the next snapshot.
+ * fits into the available space. A shrink of the database may break it until the next snapshot. The
+ * staged pages of the leader's change may break it until that change ends.
  *
  * - _Free_ space includes the replaced snapshots that are still open, because the node can close them.
  * - _Scratch_ is the part of a database's WAL and journal that the node can free without a snapshot.
@@ -39,7 +40,7 @@ export interface SpaceSizes {
   readonly changeBytes: number | null;
   /** The size of a snapshot from the leader for which the node makes room, or 0. */
   readonly incomingBytes: number;
-  /** True if the node cannot store entries, or the leader's snapshot. */
+  /** True if the node has no space for more entries, or for the leader's snapshot. */
   readonly isBlocked: boolean;
   readonly isSnapshotRunning: boolean;
   /** True if a snapshot is running, or if a new one would free space. */
@@ -60,6 +61,7 @@ export interface SpacePlan {
   readonly waivedReserveBytes: number | null;
   /** True if the node needs a snapshot before it takes more writes, and that snapshot fits. */
   readonly needsSnapshot: boolean;
+  /** True if the node must free scratch now. */
   readonly releasesScratch: boolean;
   readonly isOverdrawn: boolean;
 }

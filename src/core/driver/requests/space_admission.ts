@@ -35,14 +35,14 @@ export class SpaceAdmission {
     this.#diskSpace = diskSpace;
   }
 
-  /** Call it in each turn. */
+  /** Updates `isRestricted`, and ends the hold after a shortage. Call it in each turn. */
   update(): void {
     const { consensus } = this.#options;
     this.isRestricted = consensus.isLeader && !hasQuorum(consensus.configuration, this.#hasSpace);
     if (this.#holdStartMs !== null && !consensus.isOutOfSpace) this.#holdStartMs = null;
   }
 
-  /** Returns true if the waiting commands should stay in their queue for now. */
+  /** Returns true if the waiting commands must stay in their queue during this turn. */
   holdsCommands(): boolean {
     const { clock, consensus } = this.#options;
     // SQLite cannot restart and free its WAL while one of its changes waits.
@@ -52,7 +52,7 @@ export class SpaceAdmission {
     return clock.nowMs() < this.#holdStartMs + HOLD_MS_MAX;
   }
 
-  /** An unreachable voter counts, so that a restart restricts no writes. */
+  /** An unreachable voter counts as having space, so that its restart restricts no writes. */
   readonly #hasSpace = (id: number): boolean => {
     const { consensus, transport } = this.#options;
     const state = id === consensus.nodeId ? this.#diskSpace : transport.stateOf?.(id);
