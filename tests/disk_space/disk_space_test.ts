@@ -12,9 +12,10 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
 
 /**
  * In the first, the leader ended a `VACUUM` several times, until its parts had filled the disks. In
- * the second, a cancelled import used the reserve as if a snapshot would have ended it.
+ * the second, a cancelled import used the reserve as if a snapshot would have ended it. In the
+ * third, a follower that other files had stopped caught up too early, and stayed overdrawn.
  */
-const KEPT_SQL_SEEDS = [1288758, 1289099];
+const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118];
 
 const SEEDS = {
   sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf(KEPT_SQL_SEEDS)],

@@ -22,6 +22,7 @@ export type SpaceOptions = Pick<
 export interface SpaceMeterDriver extends DriverView {
   readonly snapshotTaker: SnapshotTaker;
   readonly applyLoop: { readonly appliableIndex: number };
+  readonly applyLag: { readonly lacksCommittedEntries: boolean } | null;
 }
 
 type MeasuredSizes = Omit<SpaceSizes, "changeBytes" | "incomingBytes" | "isBlocked">;
@@ -118,12 +119,16 @@ export class SpaceMeter {
     return appliedIndex < (isStarting ? log.lastIndex : applyLoop.appliableIndex);
   }
 
-  /** True if the other voters can commit entries while this node stores none. */
+  /**
+   * True if the other voters can commit entries while this node stores none. For a node that is
+   * behind, overdrawn voters count too: no restriction can limit the entries that it has missed.
+   */
   get #hasQuorumElsewhere(): boolean {
     const { consensus: { configuration }, transport } = this.#options;
+    const isBehind = this.#driver.applyLag?.lacksCommittedEntries === true;
     return configuration.voters.length > 0 && hasQuorum(configuration, (id) => {
       const peer = transport.stateOf?.(id) ?? null;
-      return peer !== null && peer.isOverdrawn !== true;
+      return peer !== null && (isBehind || peer.isOverdrawn !== true);
     });
   }
 

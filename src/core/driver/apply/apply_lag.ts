@@ -70,6 +70,11 @@ export class ApplyLag {
     return Math.max(commitIndex, Math.min(lastIndex, this.#leaderCommit));
   }
 
+  /** True if the other nodes have committed entries that this node has not stored. */
+  get lacksCommittedEntries(): boolean {
+    return this.#leaderCommit > this.#options.consensus.durableIndex;
+  }
+
   /** Call before the core processes `input`, so that its response reports the current lag. */
   beforeStep(input: Input): void {
     if (input.type === "message") {
