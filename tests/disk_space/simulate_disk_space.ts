@@ -272,8 +272,18 @@ class DiskSpaceRun {
     }
     assert.match(failure, /VACUUM/, `No advice: ${failure}`);
     this.#note("repeatShrink");
-    const shrinkFailure = await this.#repeat(workload.repeatShrink!);
+    const shrinkFailure = await this.#besideRejectedWrites(this.#repeat(workload.repeatShrink!));
     assert.ok(shrinkFailure === null, `No way out: ${shrinkFailure}`);
     await cluster.pause(WAIT_MS_MAX);
+  }
+
+  /** An application retries its rejected writes while the operator follows the advice. */
+  async #besideRejectedWrites<Result>(step: Promise<Result>): Promise<Result> {
+    let isDone = false;
+    const retry = async () => {
+      while (!isDone && await this.#workload.update() !== null) await this.#cluster.pause(1);
+    };
+    const [result] = await Promise.all([step.finally(() => isDone = true), retry(), retry()]);
+    return result;
   }
 }

@@ -154,6 +154,7 @@ export class Scheduler {
     if (skippedWrites.size + writes.size + reads.size + transactions.size === 0) return;
     const { pool, lock } = this;
     const pickWriter = ({ stream }: Job): Worker | null => {
+      if (this.#awaitsPreviousWrite) return null;
       const worker = stream.worker ?? pool.writer;
       // The first report of a process shows whether it has found the WAL's index intact.
       return lock.canGrant(worker) && pool.hasRoom(worker) && worker.hasReported ? worker : null;
@@ -303,6 +304,15 @@ export class Scheduler {
         for (const job of queue.toArray()) if (queue.delete(job)) job.call.restart();
       }
     }
+  }
+
+  /**
+   * True if the next write must wait for the outcome of the previous one. While the cluster admits
+   * only deletions, a change that merged several transactions would give them all the same outcome.
+   */
+  get #awaitsPreviousWrite(): boolean {
+    if (!this.#parts.host.diskSpace?.isRestricted()) return false;
+    return this.lock.worker !== null || !this.#owner.committer.isConfirmed(this.writtenPosition, 0);
   }
 
   /**

@@ -42,6 +42,7 @@ import {
   randomId,
 } from "../../../../src/stores/sql/protocol/stamp.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
+import { planUpdate } from "../../../disk_space/bulk_statements.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
 import { importChunk } from "./import_chunk.ts";
@@ -830,6 +831,22 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual(await list(), []);
     isFreeing = false;
     assert.deepEqual([codesOf(await host.run(late)), await list()], ["ok", [2]]);
+  });
+
+  it("decides on each concurrent write separately while only deletions are admitted", async () => {
+    const { host, node, standIn, send, run } = await started();
+    standIn.planUpdate = planUpdate;
+    await run("UPDATE grow 1 10 4096 20; close");
+    Object.assign(node, { diskSpace: { ...hostDiskSpace(), isRestricted: () => true } });
+    const writes = ["grow 2 5 4096 20", "delete 3 8", "rows 4 2 0", "vacuum 5", "rows 6 2 0"];
+    const replies = await host.run(Promise.all(writes.map((sql) => send(`UPDATE ${sql}; close`))));
+    assert.deepEqual(replies.map(codesOf), [
+      "SQLITE_FULL",
+      "ok",
+      "SQLITE_FULL",
+      "ok",
+      "SQLITE_FULL",
+    ]);
   });
 
   it("names the migration until it is replicated, and expires only the queued writes", async () => {
