@@ -248,6 +248,13 @@ export class Connection {
     this.keepingPragmas(() => this.queryRow("SELECT 1 FROM main.sqlite_master LIMIT 0"));
   }
 
+  #prepare(sql: string, kind: Statement["kind"]): NativeStatement {
+    const prepare = (): NativeStatement => prepareNative(this.#nativeDatabase, sql);
+    // On its first use, a virtual table reads its settings, which resets `defer_foreign_keys`. A
+    // stream cannot know whether its pooled connection has used the table before.
+    return kind === "change" ? this.keepingPragmas(prepare) : prepare();
+  }
+
   /**
    * @param options.boundBytes The size of the arguments, which a prepared statement retains.
    * @param options.isFresh Bypasses the cache. SQLite updates a cached statement only when it runs.
@@ -264,7 +271,7 @@ export class Connection {
     const isCached = !isFresh && isCachedKind && sql.length + boundBytes <= CACHED_LENGTH_MAX;
     const cached = isCached ? this.#statementCache.get(sql) : undefined;
     if (cached === undefined && !isControl) this.#refreshSchema();
-    const prepared = cached ?? prepareNative(this.#nativeDatabase, sql);
+    const prepared = cached ?? this.#prepare(sql, kind);
     let hasSucceeded = false;
     try {
       const result = use(prepared);

@@ -73,16 +73,22 @@ class Pair {
     }
   }
 
-  /** With an outdated schema, SQLite 3.53 can report that an existing table is missing. */
+  /**
+   * With an outdated schema, SQLite 3.53 can report that an existing table is missing. It also
+   * forgets `defer_foreign_keys` if a change is the first use of a full-text index in that schema.
+   */
   #refreshLocalSchema(): void {
     if (this.local.isTransaction) return;
     const defers = this.queryLocal("PRAGMA defer_foreign_keys").rows;
-    this.local.exec(`SELECT 1 FROM sqlite_master LIMIT 0; PRAGMA defer_foreign_keys = ${defers}`);
+    for (const table of ["sqlite_master", "search"]) {
+      this.queryLocal(`SELECT 1 FROM ${table} LIMIT 0`);
+    }
+    this.local.exec(`PRAGMA defer_foreign_keys = ${defers}`);
   }
 
   /** Runs the statement locally, and adds it to the stream's next request. */
   add(sql: string): void {
-    if (this.#queued.length === 0) this.#refreshLocalSchema();
+    if (this.#queued.length === 0 || IS_CHANGE.test(sql)) this.#refreshLocalSchema();
     const expected = this.queryLocal(sql);
     this.hasFailedReturning ||= sql.includes("RETURNING") && expected.columns === undefined;
     this.#queued.push({ sql, expected, isAutocommit: !this.local.isTransaction });

@@ -11,6 +11,9 @@ import { onProcesses, withCluster } from "./targets.ts";
 
 const options = { skip, timeout: 600_000 };
 
+/** In this seed, a new connection changes a full-text index under `defer_foreign_keys`. */
+const KEPT_SEEDS = [161097];
+
 describe("a stream", () => {
   const folder = mkdtempSync(join(tmpdir(), "raft-comparison-"));
   after(() => rmSync(folder, { recursive: true }));
@@ -20,7 +23,7 @@ describe("a stream", () => {
     options,
     withChild(async (child, { start }) => {
       const target = onProcesses([child, start()]);
-      for (const seed of seedsOf({ whole: 500, slice: 50 })) {
+      for (const seed of [...KEPT_SEEDS, ...seedsOf({ whole: 500, slice: 50 })]) {
         await compareWithSqlite(seed, target, join(folder, "processes.db"));
       }
     }),

@@ -32,6 +32,20 @@ describe("a stream in a SQLite process", () => {
     },
   );
 
+  test(
+    "keeps defer_foreign_keys for a connection's first change of a virtual table",
+    async (child, { start }) => {
+      await start().expect([
+        ["CREATE VIRTUAL TABLE words USING fts5 (a)"],
+        ["CREATE TABLE part (a REFERENCES t (a) ON DELETE RESTRICT)"],
+        ["CREATE TRIGGER gone AFTER DELETE ON t BEGIN DELETE FROM part; DELETE FROM words; END"],
+        ["INSERT INTO t VALUES (1)"],
+        ["INSERT INTO part VALUES (1)"],
+      ]);
+      await child.expect([["PRAGMA defer_foreign_keys = ON"], ["DELETE FROM t"]]);
+    },
+  );
+
   test("cannot grow the database beyond its limit, but can delete and reuse pages", async (child) => {
     const addRow = "INSERT INTO big VALUES (zeroblob(400000))";
     await child.expect([
