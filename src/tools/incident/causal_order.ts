@@ -10,7 +10,7 @@
  *
  * If a message would arrive before it was sent, the receiver's clock is moved forward from that
  * point on. The order is therefore exact, but times on different nodes can be off by up to one
- * message latency.
+ * message latency. A pass counts the corrections of earlier passes, and adds only what is missing.
  *
  * @module
  */
@@ -40,15 +40,18 @@ export function orderTurns(tracks: readonly (readonly RecordedRun[])[]): Recorde
     if (arrival!.identifiesSendTime) arrival!.matchingSend = send!;
     send!.isRepeat = !isSurelyFirstSend(send!);
   }
-  mergeTracks(tracks, clockOffsets(tracks));
+  for (const [{ timesMs }, offsetMs] of clockOffsets(tracks)) {
+    for (const turn of timesMs.keys()) timesMs[turn]! += offsetMs;
+  }
+  mergeTracks(tracks);
   const tooEarly = groups.filter(isFirstArrivalTooEarly);
   for (const group of groups) pairSendsWithArrivals(group);
-  const order = mergeTracks(tracks, new Map());
+  const order = mergeTracks(tracks);
   // The new pairs can move a clock so far that a further arrival matches its send.
   const nowMatching = tooEarly.filter((group) => !isFirstArrivalTooEarly(group));
   if (nowMatching.length === 0) return order;
   for (const group of nowMatching) pairSendsWithArrivals(group);
-  return mergeTracks(tracks, new Map());
+  return mergeTracks(tracks);
 }
 
 /** True if no recorded send can have caused the first arrival, according to the current times. */
@@ -112,31 +115,24 @@ function mayMatch(arrival: MessageSendOrArrival, send: MessageSendOrArrival): bo
 class TurnMergeCursor {
   /** Number of merged turns in each run. Shared by all cursors. */
   readonly #mergedTurnCounts: Map<RecordedRun, number>;
-  readonly #clockOffsets: ReadonlyMap<RecordedRun, number>;
   readonly #remainingRuns: RecordedRun[];
   run: RecordedRun | undefined;
   #turnIndex = 0;
   #arrivalIndex = 0;
-  #offsetMs = 0;
+  /** How far all passes have moved the previous turn of this run. */
+  #correctionMs = 0;
 
-  constructor(
-    runs: readonly RecordedRun[],
-    shared: {
-      readonly doneCounts: Map<RecordedRun, number>;
-      readonly offsets: ReadonlyMap<RecordedRun, number>;
-    },
-  ) {
-    this.#mergedTurnCounts = shared.doneCounts;
-    this.#clockOffsets = shared.offsets;
+  constructor(runs: readonly RecordedRun[], mergedTurnCounts: Map<RecordedRun, number>) {
+    this.#mergedTurnCounts = mergedTurnCounts;
     this.#remainingRuns = [...runs];
     this.#nextRun();
   }
 
-  /**
-   * The time of the next turn by this track's clock and offset. Infinity at the end of the track.
-   */
+  /** The time of the next turn by this track's corrected clock. Infinity at the end of the track. */
   get nextTurnMs(): number {
-    return this.run === undefined ? Infinity : this.run.timesMs[this.#turnIndex]! + this.#offsetMs;
+    if (this.run === undefined) return Infinity;
+    const missingMs = this.#correctionMs - this.run.correctionsMs[this.#turnIndex]!;
+    return this.run.timesMs[this.#turnIndex]! + Math.max(0, missingMs);
   }
 
   /**
@@ -167,16 +163,16 @@ class TurnMergeCursor {
 
   /** The latency of the `blockedArrival` message, according to the estimated offsets. */
   get latencyMs(): number {
-    const cause = this.blockedArrival!.matchingSend!;
-    const sentMs = messageTimeMs(cause) + (this.#clockOffsets.get(cause.run) ?? 0);
-    return messageTimeMs(this.blockedArrival!) + (this.#clockOffsets.get(this.run!) ?? 0) - sentMs;
+    const arrival = this.blockedArrival!;
+    return messageTimeMs(arrival) - messageTimeMs(arrival.matchingSend!);
   }
 
   /** Assigns the time `atMs` to the next turn, and advances the cursor. */
   mergeTurn(atMs: number): void {
     const run = this.run!;
     while (run.arrivals[this.#arrivalIndex]?.turnIndex === this.#turnIndex) this.#arrivalIndex += 1;
-    this.#offsetMs = atMs - run.timesMs[this.#turnIndex]!;
+    run.correctionsMs[this.#turnIndex]! += atMs - run.timesMs[this.#turnIndex]!;
+    this.#correctionMs = run.correctionsMs[this.#turnIndex]!;
     run.timesMs[this.#turnIndex] = atMs;
     this.#mergedTurnCounts.set(run, this.#turnIndex += 1);
     if (this.#turnIndex === run.timesMs.length) this.#nextRun();
@@ -190,16 +186,13 @@ class TurnMergeCursor {
     this.run = this.#remainingRuns.shift();
     this.#turnIndex = 0;
     this.#arrivalIndex = 0;
-    this.#offsetMs = this.run === undefined ? 0 : this.#clockOffsets.get(this.run) ?? 0;
+    this.#correctionMs = 0;
   }
 }
 
-function mergeTracks(
-  tracks: readonly (readonly RecordedRun[])[],
-  offsets: ReadonlyMap<RecordedRun, number>,
-): RecordedRun[] {
+function mergeTracks(tracks: readonly (readonly RecordedRun[])[]): RecordedRun[] {
   const doneCounts = new Map<RecordedRun, number>();
-  const cursors = tracks.map((runs) => new TurnMergeCursor(runs, { doneCounts, offsets }));
+  const cursors = tracks.map((runs) => new TurnMergeCursor(runs, doneCounts));
   const order: RecordedRun[] = [];
   for (let nowMs = -Infinity;;) {
     const first = minCursorBy(cursors, (one) => one.nextTurnMs);

@@ -68,6 +68,8 @@ export class RecordedRun {
    * incident's clock.
    */
   readonly timesMs: number[] = [];
+  /** How far `orderTurns` has moved each turn, so that no message arrives before it was sent. */
+  readonly correctionsMs: number[] = [];
   readonly sends: MessageSendOrArrival[] = [];
   readonly arrivals: MessageSendOrArrival[] = [];
   /** The wall-clock time minus the flight recorder's time, at the first and at the last reading. */
@@ -101,6 +103,7 @@ export class RecordedRun {
         }
       }
       this.timesMs.push(atMs);
+      this.correctionsMs.push(0);
     }
   }
 

@@ -163,8 +163,12 @@ function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed):
   return Math.max(0, ...[...errors.values()].map((own) => Math.max(...own) - Math.min(...own)));
 }
 
-/** In this seed, a vote matches its send only after other pairs have corrected a clock. */
-const KEPT_SEEDS = [31511];
+const KEPT_SEEDS = [
+  // A vote matches its send only after other pairs have corrected a clock.
+  31511,
+  // Nodes restart many times after a clock was corrected.
+  321152,
+];
 
 describe("a simulated incident", () => {
   for (const seed of [...seedsOf(INCIDENT_SEEDS), ...IS_FULL_RUN ? KEPT_SEEDS : []]) {
