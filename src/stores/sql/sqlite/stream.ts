@@ -102,8 +102,8 @@ export class Stream {
   #dataVersionOffset = 0;
   /** True if the open transaction may have changed the query planner's statistics. */
   #isAnalyzing = false;
-  /** True if a transaction that is open during the current pipeline has run `ROLLBACK TO`. */
-  #hasUndoneSavepoint = false;
+  /** True if a transaction that is open during the current pipeline has undone some writes. */
+  #hasUndonePart = false;
 
   // The following fields belong to the current pipeline.
   #pipelineInProgress: Work | null = null;
@@ -158,7 +158,7 @@ export class Stream {
     this.#dataVersionOffset = session.dataVersionOffset;
     this.#database.useStatistics(task.statisticsVersion);
     this.#hasAnalyzed = false;
-    if (this.#state === "idle") this.#hasUndoneSavepoint = false;
+    if (this.#state === "idle") this.#hasUndonePart = false;
     this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = this.#hasEndedReadOnly = false;
     this.#progress = { results: [], steps: [], statements: 0, isInStep: false };
     if (task.progress !== undefined) {
@@ -230,7 +230,7 @@ export class Stream {
       suspectsDamage: this.#encoder.suspectsDamage,
       suspectsFullDisk: this.#encoder.suspectsFullDisk,
       hasAnalyzed: this.#hasAnalyzed,
-      mayLackChecksums: this.#hasUndoneSavepoint && this.#database.omitsChecksums,
+      mayLackChecksums: this.#hasUndonePart && this.#database.omitsChecksums,
       error: this.#encoder.reportedError,
       migrationError: this.#encoder.migrationError,
       text,
@@ -536,6 +536,7 @@ export class Stream {
       });
     } catch (error) {
       encoder.freeBytes = freeBytes;
+      this.#hasUndonePart ||= statement.writes;
       // SQLite rolls back either the statement or the transaction, depending on the schema.
       if (sqlErrorCode(error) === "SQLITE_FULL" && connection.isInTransaction) {
         connection.queryRow("ROLLBACK");
@@ -543,7 +544,7 @@ export class Stream {
       throw error;
     } finally {
       if (statement.pragma?.name === "trusted_schema") connection.save(this.#pragmas);
-      this.#hasUndoneSavepoint ||= statement.verb === "rollback" && connection.isInTransaction;
+      this.#hasUndonePart ||= statement.verb === "rollback" && connection.isInTransaction;
       if (!connection.isInTransaction) {
         this.#hasEndedReadOnly ||= this.#state === "reading";
         this.#state = "idle";

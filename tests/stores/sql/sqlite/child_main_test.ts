@@ -122,10 +122,17 @@ describe("the SQLite child process", () => {
     withChild(async (child) => {
       const version = summary((await child.run(["SELECT sqlite_version()"])).results[0]);
       const isOld = version.localeCompare("3.50.2", "en", { numeric: true }) < 0;
-      await child.run(["BEGIN", "SAVEPOINT a", "INSERT INTO t VALUES (1)", "ROLLBACK TO a"]);
-      const commit = await child.run(["COMMIT"]);
-      const next = await child.run(["BEGIN", "ROLLBACK", "INSERT INTO t VALUES (1)"]);
-      assert.deepEqual([commit.mayLackChecksums, next.mayLackChecksums], [isOld, false]);
+      const waysToUndo = [
+        ["SAVEPOINT a", "INSERT INTO t VALUES (1)", "ROLLBACK TO a"],
+        ["INSERT INTO t VALUES (1), (1)"],
+        ["INSERT INTO t VALUES (1), (json('{')) RETURNING a"],
+      ];
+      for (const undo of waysToUndo) {
+        await child.run(["BEGIN", ...undo]);
+        const commit = await child.run(["COMMIT"]);
+        const next = await child.run(["BEGIN", "ROLLBACK", "INSERT INTO t VALUES (NULL)"]);
+        assert.deepEqual([commit.mayLackChecksums, next.mayLackChecksums], [isOld, false], undo[0]);
+      }
     }),
   );
 
