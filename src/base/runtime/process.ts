@@ -158,6 +158,7 @@ export interface AppendFile {
 
 /** A pipe or a device. */
 export interface FileStream {
+  readonly isTerminal: boolean;
   /** Resolves after all bytes have been accepted. */
   write(bytes: Uint8Array): Promise<void>;
   close(): Promise<void>;

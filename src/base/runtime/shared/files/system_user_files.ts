@@ -4,10 +4,13 @@
  * @module
  */
 import process from "node:process";
+import { isatty } from "node:tty";
 import { plainBytes } from "../../../bytes.ts";
 import { orElse } from "../../../or_else.ts";
 import { fs, os, paths, util } from "../../lazy_builtins.ts";
+import { isWindows } from "../../platform.ts";
 import type { AppendFile, FileStream, UserFiles } from "../../process.ts";
+import { FileError } from "../../runtime.ts";
 import { removeTreeSync, retryWhileInUse } from "./file_in_use.ts";
 import { fileError, withFileError } from "../system_error.ts";
 import { checkPathResolvable } from "../working_directory.ts";
@@ -72,6 +75,7 @@ export class SystemUserFiles implements UserFiles {
   async openStream(path: string): Promise<FileStream> {
     const file = await withFileError({ verb: "open", path }, () => fs.promises.open(path, "a"));
     return {
+      isTerminal: isatty(file.fd),
       write: async (bytes) => {
         for (let rest = bytes; rest.length > 0;) {
           const part = rest;
@@ -144,7 +148,12 @@ export class SystemUserFiles implements UserFiles {
 
   makeTemporaryDirectory(prefix: string): Promise<string> {
     const path = paths.join(os.tmpdir(), prefix);
-    return withFileError({ verb: "create", path }, () => fs.promises.mkdtemp(path));
+    return withFileError({ verb: "create", path }, () => fs.promises.mkdtemp(path))
+      .catch((cause: FileError) => {
+        const variable = isWindows() ? "TEMP" : "TMPDIR";
+        const fix = [`set ${variable} to a writable directory with free space`];
+        throw new FileError(cause.code, path, cause.message, { cause, fix });
+      });
   }
 
   removeDirectory(path: string): void {
