@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe } from "node:test";
+import { describe, it } from "node:test";
+import { temporaryFolder } from "../../kit/temporary_folder.ts";
+import { needsLinux } from "../../kit/tools.ts";
 import { eventually } from "../kit/eventually.ts";
 import { findFreePorts } from "../kit/free_ports.ts";
 import { KeyWriter } from "../kit/key_writer.ts";
-import { assertExit, documentOf, runRaft } from "../kit/run_raft.ts";
+import { assertExit, documentOf, errorOf, raftCommand, runRaft } from "../kit/run_raft.ts";
 import { itWithKeys } from "../kit/shared_cluster.ts";
 import { Workbench } from "../kit/workbench.ts";
 
@@ -45,6 +47,26 @@ describe("raft snapshot save", () => {
       assert.match(packed.stdout, /is intact: .*\nimported 1 key\n$/);
     },
   );
+});
+
+describe("a command that saves data", () => {
+  it("refuses a terminal that is named as its file", { skip: needsLinux("script") }, async () => {
+    for (const file of ["-", "/dev/stdout", "/dev/tty"]) {
+      const line = [...raftCommand, "snapshot", "save", file].map((word) => `'${word}'`).join(" ");
+      const result = await runRaft(["-qec", line, "/dev/null"], { command: ["script"] });
+      assertExit(result, 2);
+      assert.match(result.stdout, / -t\b/);
+    }
+  });
+});
+
+describe("a command that needs a temporary directory", () => {
+  it("names TMPDIR if it cannot create one", async () => {
+    using folder = temporaryFolder();
+    const environment = { TMPDIR: join(folder.path, "missing") };
+    const result = await runRaft(["snapshot", "verify", "-", "-o", "json"], { environment });
+    assert.match(errorOf(result).fix.join(), /TMPDIR/);
+  });
 });
 
 describe("raft snapshot restore", () => {

@@ -6,6 +6,7 @@
  */
 import { isDirectory, SavedFile } from "../../../server/backup/saved_file.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
+import { type BinaryKind, terminalOutputError } from "../binary_data.ts";
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
@@ -18,7 +19,7 @@ export interface SaveTarget {
 
 interface SaveOptions {
   /** The kind of data, which is also the extension of a generated file name. */
-  readonly dataKind: "snapshot" | "incident" | "database";
+  readonly dataKind: BinaryKind;
   /** The destination as the user typed it. */
   readonly named: string;
   readonly overwrite: boolean;
@@ -34,6 +35,7 @@ export async function openTarget(
 ): Promise<{ readonly file: string; readonly target: SaveTarget }> {
   const { dataKind, named, overwrite } = options;
   if (named === "-") {
+    if (context.host.standardOutput.isTerminal) throw terminalOutputError(dataKind);
     if (context.globals.field === undefined) {
       return { file: named, target: standardOutputTarget(context, dataKind) };
     }
@@ -43,7 +45,7 @@ export async function openTarget(
   }
   const file = await resolveTargetPath(context, options);
   const target = await context.host.files.isStream(file)
-    ? await openStreamTarget(context, file)
+    ? await openStreamTarget(context, file, dataKind)
     : await SavedFile.create(await context.runtime(), { path: file, overwrite });
   return { file, target };
 }
@@ -74,8 +76,16 @@ function standardOutputTarget(
   };
 }
 
-async function openStreamTarget({ host }: CommandContext, path: string): Promise<SaveTarget> {
+async function openStreamTarget(
+  { host }: CommandContext,
+  path: string,
+  dataKind: BinaryKind,
+): Promise<SaveTarget> {
   const stream = await host.files.openStream(path);
+  if (stream.isTerminal) {
+    await stream.close();
+    throw terminalOutputError(dataKind);
+  }
   return {
     write: (bytes) => stream.write(bytes),
     finish: () => Promise.resolve(),

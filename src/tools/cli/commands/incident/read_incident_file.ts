@@ -7,6 +7,7 @@ import { findSections, PAGE_BYTES } from "../../../../core/black_box/pages.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
+import { refuseTerminalInput } from "../../binary_data.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -18,6 +19,7 @@ import { readStandardInput } from "../../terminal.ts";
  */
 export async function readIncidentFile(context: CommandContext, path: string): Promise<Uint8Array> {
   const { host } = context;
+  refuseTerminalInput(context, path, "incident");
   if (path === "-") return await readStandardInput(host, ["pass the path of the incident file"]);
   const saveFirst = [
     "create an incident file from it first: raft incident save FILE --data " +

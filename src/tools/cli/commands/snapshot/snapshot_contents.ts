@@ -9,6 +9,7 @@ import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
 import type { StoredSnapshot } from "../../../../core/storage/snapshots/snapshot_store.ts";
+import { refuseTerminalInput } from "../../binary_data.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { MAGIC_BYTES, refuseForeignBackup } from "./wrong_format.ts";
@@ -33,6 +34,7 @@ export async function readSnapshotFile<Result>(
     refuseForeignBackup(toByteString(await readBytes(files, copy, MAGIC_BYTES)));
     return await readFile(copy);
   };
+  refuseTerminalInput(context, path, "snapshot");
   const isInput = path === "-";
   if (!isInput && !await host.files.isStream(path)) {
     await requireFile(await context.runtime(), path);

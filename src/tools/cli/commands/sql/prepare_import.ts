@@ -10,6 +10,7 @@ import { prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../stores/sql/text/sql_error.ts";
+import { refuseTerminalInput } from "../../binary_data.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { writeChunks } from "../../temporary_copy.ts";
@@ -128,6 +129,8 @@ export async function prepareImport(
   if (isPiped && header?.usesWal) context.warn(PIPED_WAL_WARNING);
   const isScript = header === null;
   if (!isScript) {
+    // A script is text, which a user may type or paste.
+    refuseTerminalInput(context, file, "database");
     const checked = await checkDatabase(context, source, { copy: input, fix: DATABASE_FIX });
     return { ...checked, newTables: null };
   }

@@ -724,6 +724,21 @@ describe("raft sql import", () => {
     }
   });
 
+  test("accepts a script from a terminal, but no database", async (bench) => {
+    const file = join(bench.folder, "export.db");
+    await bench.sql("export", file);
+    const exits = [];
+    for (const bytes of [fs.readFileSync(file), new TextEncoder().encode("CREATE TABLE u (a)")]) {
+      const host = newHost();
+      host.standardInput.isTerminal = true;
+      host.standardInput.chunks = async function* () {
+        yield bytes;
+      };
+      exits.push((await bench.run(["sql", "import", "-", "--force", "--yes"], host)).exit);
+    }
+    assert.deepEqual(exits, [ExitCode.usage, ExitCode.ok]);
+  });
+
   test("advises --force only for a script that creates an existing table", async (bench) => {
     const advice = async (text: string) => {
       const script = join(bench.folder, "script.sql");
