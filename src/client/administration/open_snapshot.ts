@@ -16,6 +16,9 @@ import { SnapshotDownload } from "./snapshot_download.ts";
 
 const RETRY_PAUSE_MS = 50;
 
+/** A dial that takes longer is assumed to be blocked, because dropped packets cause no error. */
+const ADVERTISED_WAIT_MS = 1_000;
+
 interface SnapshotRequest {
   /** The node to download from. If undefined, a node is chosen automatically. */
   readonly endpoint: Address | undefined;
@@ -59,7 +62,7 @@ export async function openSnapshot(
  * then the server that has applied the most entries.
  */
 async function chooseSourceNode(call: CallContext, consistency: Consistency): Promise<Address> {
-  if (consistency !== "stale") return (await findLeader(call)).dialedAddress;
+  if (consistency !== "stale") return await findLeaderAddress(call);
   checkOpen(call.host);
   const nodes = await probeMembers(call, call.timeoutMs);
   const servers = nodes
@@ -73,6 +76,19 @@ async function chooseSourceNode(call: CallContext, consistency: Consistency): Pr
   if (choice !== undefined) return choice.address;
   const who = nodes.some(({ status }) => status !== null) ? "Only the witness" : "No endpoint";
   throw new UnreachableError(`${who} responded: no server is available to provide a snapshot`);
+}
+
+/**
+ * Prefers the leader's advertised address, because any other address may lead to a load balancer.
+ * A client that is behind a published port cannot reach it, and uses the address that worked.
+ */
+async function findLeaderAddress(call: CallContext): Promise<Address> {
+  const { id, address, dialedAddress } = await findLeader(call);
+  if (dialedAddress === address) return address;
+  checkOpen(call.host);
+  await probeMembers(call, Math.min(ADVERTISED_WAIT_MS, call.timeoutMs / 4));
+  const advertised = call.host.directory.forLeaderHint(id, address);
+  return advertised?.isOpen && advertised.handshakeNodeId === id ? address : dialedAddress;
 }
 
 function checkOpen(host: OperationHost): void {

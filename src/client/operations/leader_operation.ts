@@ -104,8 +104,7 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
     const member = status.members.find((other) => other.id === id);
     // A node that was just restored from a backup has no address in the member list yet.
     const address = member?.address || endpoint.address;
-    const dialedAddress = leads ? address : endpoint.address;
-    this.succeed({ id, address, term, status, dialedAddress });
+    this.succeed({ id, address, term, status, dialedAddress: endpoint.address });
   }
 
   protected giveUpError(): RaftError {

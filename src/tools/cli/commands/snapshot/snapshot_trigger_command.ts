@@ -7,6 +7,7 @@ import { requestReportOf } from "../../../../client/pending/request_report.ts";
 import { integer, optional, settings } from "../../../../core/config/settings.ts";
 import { UnknownOutcomeError, UnreachableError } from "../../../../base/errors.ts";
 import { requireMember } from "../../cluster/member_change.ts";
+import { findMemberAddress } from "../../cluster/own_status.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
@@ -17,7 +18,10 @@ function nodeUnreachableError(
   return new CommandFailure(`node ${id} is unreachable: no snapshot was taken`, {
     exit: ExitCode.unreachable,
     why: requestReportOf(cause)?.why ?? [cause.message],
-    fix: [`start node ${id} at ${address}, or choose another member; to list them: raft status`],
+    fix: [
+      `start node ${id} at ${address}, or choose another member; to list them: raft status`,
+      "if the node runs behind a published port, add that port to --endpoints",
+    ],
     isRetryable: true,
     cause,
   });
@@ -43,7 +47,7 @@ export const snapshotTrigger = declareCommand({
     const member = requireMember(membership, id ?? membership.leaderId);
     try {
       const { index } = await cluster.triggerSnapshot({
-        endpoint: member.address,
+        endpoint: await findMemberAddress(context, member),
         timeoutMs: context.remainingMs(),
       });
       return {
