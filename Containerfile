@@ -26,9 +26,14 @@ VOLUME /var/lib/raft
 EXPOSE 7238
 # The check fails only if this node does not respond (exit code 5). A restart would not help if
 # other nodes are down. A node that is still waiting for discovery also passes, because a DNS name
-# may resolve only to healthy containers.
+# may resolve only to healthy containers. The check connects to RAFT_LISTEN, or to loopback if that
+# is a wildcard address. A TLS error also counts as a response.
 HEALTHCHECK --start-period=60s \
-  CMD said=$(raft health --json --endpoints "localhost:${RAFT_LISTEN##*:}"); \
+  CMD case $RAFT_LISTEN in \
+      0.0.0.0:* | "[::]":*) own=127.0.0.1:${RAFT_LISTEN##*:} ;; \
+      *) own=$RAFT_LISTEN ;; \
+    esac; \
+    said=$(raft health --json --endpoints "$own"); \
     [ $? -ne 5 ] || echo "$said" | grep -q "has no id yet"
 ENTRYPOINT ["raft"]
 CMD ["start"]

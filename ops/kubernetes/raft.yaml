@@ -107,7 +107,7 @@ spec:
             # - name: RAFT_API
             #   value: 0.0.0.0:8238
             # - name: RAFT_API_ALLOW_HOST
-            #   value: raft-sql,raft-sql.$(NAMESPACE).svc
+            #   value: raft-sql,raft-sql.$(NAMESPACE),raft-sql.$(NAMESPACE).svc,raft-sql.$(NAMESPACE).svc.cluster.local
             # If you set RAFT_BACKUP, encrypt the backups. Enable this variable and the volume
             # backup-key below, and create the Secret:
             #   raft backup keygen backup.key
@@ -167,11 +167,14 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /var/lib/raft }
+            # Imports, exports and restores from standard input need space for temporary files.
+            - { name: tmp, mountPath: /tmp }
             # Do not use subPath, because the pod would not see a rotated key.
             # - { name: backup-key, mountPath: /etc/raft/backup-key, readOnly: true }
-      # volumes:
-      #   - name: backup-key
-      #     secret: { secretName: raft-backup-key, defaultMode: 0440 }
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        # - name: backup-key
+        #   secret: { secretName: raft-backup-key, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata:
         name: data

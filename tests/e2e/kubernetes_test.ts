@@ -22,11 +22,15 @@ import { Workbench } from "./kit/workbench.ts";
 
 const NAMESPACE = "shop";
 
+const manifestText = readFileSync(
+  new URL("../../ops/kubernetes/raft.yaml", import.meta.url),
+  "utf8",
+);
+
 /** Returns the objects of the manifests, by kind. */
 function readManifests(): Record<string, Json> {
   const { Bun } = globalThis as unknown as { Bun: { YAML: { parse(text: string): Json[] } } };
-  const text = readFileSync(new URL("../../ops/kubernetes/raft.yaml", import.meta.url), "utf8");
-  return Object.fromEntries(Bun.YAML.parse(text).map((object) => [object.kind, object]));
+  return Object.fromEntries(Bun.YAML.parse(manifestText).map((object) => [object.kind, object]));
 }
 
 const { Service: service, StatefulSet: set, PodDisruptionBudget: budget } = readManifests();
@@ -226,6 +230,19 @@ describe("the Kubernetes manifests", () => {
     assert.equal(container.volumeMounts[0].name, set.spec.volumeClaimTemplates[0].metadata.name);
     assert.ok(budget.spec.maxUnavailable < set.spec.replicas / 2, "the budget risks the quorum");
     assert.equal(set.spec.template.spec.initContainers, undefined);
+  });
+
+  it("give the read-only container a writable directory for temporary files", () => {
+    const mount = container.volumeMounts.find(({ mountPath }: Json) => mountPath === "/tmp");
+    const volume = set.spec.template.spec.volumes?.find(({ name }: Json) => name === mount?.name);
+    assert.deepEqual([volume?.emptyDir, mount?.readOnly], [{}, undefined]);
+  });
+
+  it("allow every DNS name of the SQL Service", () => {
+    const [, value] = /# - name: RAFT_API_ALLOW_HOST\n *# +value: (.*)/.exec(manifestText)!;
+    const { hosts } = variablesOf(1, [...container.env, { name: "hosts", value }]);
+    const labels = ["raft-sql", NAMESPACE, "svc", "cluster.local"];
+    assert.deepEqual(hosts!.split(","), labels.map((_, at) => labels.slice(0, at + 1).join(".")));
   });
 
   it("set RAFT_REPLACE_AFTER below the preStop hook's timeout, and that timeout below the termination grace period", () => {

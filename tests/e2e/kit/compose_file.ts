@@ -32,8 +32,13 @@ export function readComposeFile(): ComposeFile {
   return Bun.YAML.parse(text);
 }
 
+/** Returns the instructions of all stages, each as one line. */
+export function allInstructions(path: string): string[] {
+  return read(path).replaceAll("\\\n", "").split("\n").filter((line) => /^\w/.test(line));
+}
+
 /** Returns the instructions of the last stage, which defines the image. */
 export function imageInstructions(path: string): string[] {
-  const lines = read(path).replaceAll("\\\n", "").split("\n").filter((line) => /^\w/.test(line));
+  const lines = allInstructions(path);
   return lines.slice(lines.findLastIndex((line) => line.startsWith("FROM ")));
 }
