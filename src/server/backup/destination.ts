@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { AbortedError, DeniedError } from "../../base/errors.ts";
+import { AbortedError, DeniedError, NotFoundError } from "../../base/errors.ts";
 import type { BackupKeys } from "./backup_keys.ts";
 import type { FileContent } from "./file_content.ts";
 
@@ -32,8 +32,8 @@ export interface ByteRange {
 export interface DestinationIo {
   /** The keys for the backups and chunks. `read` and `write` pass the stored bytes unchanged. */
   readonly keys: BackupKeys;
-  /** Lists only complete files. */
-  list(prefix: string): Promise<StoredFile[]>;
+  /** Lists only complete files. May omit the names up to `after`. */
+  list(prefix: string, after?: string): Promise<StoredFile[]>;
   /**
    * Yields pages of names in ascending order. `folder` ends with a slash. A missing folder is empty.
    * May omit the names before `after`.
@@ -65,6 +65,9 @@ export interface Destination {
 /** The credentials are valid, but their policy forbids the request. */
 export class PolicyDeniedError extends DeniedError {}
 
+/** The bucket or the endpoint is wrong, so it is unknown whether the requested file exists. */
+export class NoDestinationError extends NotFoundError {}
+
 /** Treats a folder as empty if the policy forbids listing it. All other failures still reject. */
 export function withoutDeniedFolders(
   io: DestinationIo,
@@ -72,7 +75,7 @@ export function withoutDeniedFolders(
 ): DestinationIo {
   return {
     keys: io.keys,
-    list: (prefix) => io.list(prefix),
+    list: (prefix, after) => io.list(prefix, after),
     async *listFolder(folder, after) {
       try {
         yield* io.listFolder(folder, after);

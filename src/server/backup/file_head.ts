@@ -10,7 +10,7 @@ import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
 import { KEY_ID_HEAD_BYTES, parseKeyId, parseLabel } from "./cipher.ts";
-import type { DestinationIo } from "./destination.ts";
+import { type DestinationIo, NoDestinationError } from "./destination.ts";
 
 /** The maximum size of a membership record or a snapshot header. */
 const HEAD_BYTES_MAX = 1_048_576;
@@ -41,6 +41,7 @@ export function isUnreadable(error: unknown): error is FileError | DeniedError {
 
 /** True if the error means that a file does not exist. */
 export function isMissing(error: unknown): boolean {
+  if (error instanceof NoDestinationError) return false;
   return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
 }
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { NotFoundError } from "../../base/errors.ts";
 import {
   S3_ATTEMPTS_MAX,
   S3_BACKOFF_MS_MAX,
@@ -17,7 +18,12 @@ import { pause } from "../../base/runtime/pause.ts";
 import { NetworkError, type Random } from "../../base/runtime/runtime.ts";
 import { type ByteRange, type OpenOptions, throwIfAborted } from "./destination.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
-import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
+import {
+  isThrottled,
+  isUnexplainedNotFound,
+  rejectionError,
+  unreachableError,
+} from "./s3_errors.ts";
 import { type ExchangeOptions, type S3Response, sendS3Request } from "./s3_exchange.ts";
 
 export interface S3Options extends ExchangeOptions {
@@ -40,6 +46,11 @@ export interface S3Call {
   readonly range?: ByteRange;
   /** Null for a cleanup request, which is sent even after an abort and is not retried. */
   readonly signal: AbortSignal | null;
+  /**
+   * Called after a 404 that is not S3's own error, because some proxies replace the body of every
+   * error. Returns true if S3 confirms in another way that the object does not exist.
+   */
+  readonly confirmMissing?: () => Promise<boolean>;
 }
 
 interface S3AttemptFailure {
@@ -113,7 +124,12 @@ export class S3Client {
     const { url, headers } = await this.#sign(call, { headers: unsigned, credentials });
     if (signal !== null) throwIfAborted(signal);
     const responseBytesMax = Math.max(S3_RESPONSE_BYTES_MAX, range?.bytes ?? 0);
-    const failed = { host: this.#host, proxy, bodyBytes: body?.length ?? 0 };
+    const failed = {
+      host: this.#host,
+      proxy,
+      bodyBytes: body?.length ?? 0,
+      isEndpointProven: this.#hasSucceeded,
+    };
     let response: S3Response;
     try {
       const request = { url, method, headers, body, responseBytesMax, signal };
@@ -142,8 +158,10 @@ export class S3Client {
       credentials,
     );
     const rejection = { status, code, summary };
+    const error = rejectionError(rejection, failed);
+    const isMissing = isUnexplainedNotFound(rejection) && await call.confirmMissing?.();
     return {
-      error: rejectionError(rejection, failed),
+      error: isMissing ? new NotFoundError(error.message) : error,
       retryAfterMs: isThrottled(rejection) ? retryAfterMsOf(response, clock.wallMs()) : null,
       mayBeOutage: status !== NOT_IMPLEMENTED,
     };

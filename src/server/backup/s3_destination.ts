@@ -5,7 +5,7 @@
  * @module
  */
 import { joinBytes } from "../../base/bytes.ts";
-import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import { RefusedError } from "../../base/errors.ts";
 import { S3_PAGES_MAX, S3_PART_BYTES, S3_PARTS_MAX } from "../../base/limits.ts";
 import { type BackupKeys, NO_KEYS } from "./backup_keys.ts";
 import type {
@@ -17,6 +17,7 @@ import type {
   UnfinishedFile,
 } from "./destination.ts";
 import { type FileContent, inParts } from "./file_content.ts";
+import { isMissing } from "./file_head.ts";
 import {
   responseText,
   type S3Call,
@@ -71,8 +72,8 @@ class S3Io implements DestinationIo {
     this.#pagesMax = options.pagesMax ?? S3_PAGES_MAX;
   }
 
-  async list(prefix: string): Promise<StoredFile[]> {
-    const items = await this.#listAllItems(this.#objectListing(prefix));
+  async list(prefix: string, after?: string): Promise<StoredFile[]> {
+    const items = await this.#listAllItems(this.#objectListing(prefix, after));
     return items.map((item) => ({
       name: this.#fileNameOfItem(item),
       bytes: +xmlText(item, "Size"),
@@ -84,7 +85,7 @@ class S3Io implements DestinationIo {
    * of such a listing is sorted in memory, within the limit on pages.
    */
   async *listFolder(folder: string, after: string): AsyncGenerator<string[], void> {
-    const request = this.#objectListing(folder, { "start-after": this.#options.prefix + after });
+    const request = this.#objectListing(folder, after);
     const unsortedPages: string[][] = [];
     let lastName = "";
     let emptyPages = 0;
@@ -139,7 +140,7 @@ class S3Io implements DestinationIo {
       await this.#call(name, { method: "POST", query: { uploadId }, body }).catch(async (error) => {
         // If an earlier attempt succeeded but its response was lost, the retry fails with "not
         // found".
-        const files = error instanceof NotFoundError ? await this.list(name) : [];
+        const files = isMissing(error) ? await this.list(name) : [];
         if (!files.some((one) => one.name === name && one.bytes === content.totalBytes)) {
           throw error;
         }
@@ -167,7 +168,8 @@ class S3Io implements DestinationIo {
     // The server may return less than the requested range.
     for (let at = offset; at < end;) {
       const range = { offset: at, bytes: end - at };
-      const response = await this.#call(name, { method: "GET", range }, signal);
+      const confirmMissing = (): Promise<boolean> => this.#isUnlisted(name, signal);
+      const response = await this.#call(name, { method: "GET", range, confirmMissing }, signal);
       const { start, fileBytes } = parseContentRange(response, at);
       const chunk = response.body.subarray(at - start, end - start);
       const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
@@ -192,8 +194,14 @@ class S3Io implements DestinationIo {
 
   async #delete(name: string, query: Readonly<Record<string, string>>): Promise<void> {
     await this.#call(name, { method: "DELETE", query }).catch((error) => {
-      if (!(error instanceof NotFoundError)) throw error;
+      if (!isMissing(error)) throw error;
     });
+  }
+
+  /** True if a listing succeeds and lacks the file. It does not wait for the end of an outage. */
+  #isUnlisted(name: string, signal: AbortSignal): Promise<boolean> {
+    const io = new S3Io(this.#client, { ...this.#options, failsFast: true }, signal);
+    return io.list(name).then((files) => files.every((one) => one.name !== name), () => false);
   }
 
   #call(
@@ -208,7 +216,8 @@ class S3Io implements DestinationIo {
     return xmlText(item, "Key").slice(this.#options.prefix.length);
   }
 
-  #objectListing(prefix: string, start: S3ListRequest["query"] = {}): S3ListRequest {
+  #objectListing(prefix: string, after?: string): S3ListRequest {
+    const start = after === undefined ? {} : { "start-after": this.#options.prefix + after };
     return {
       query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/", ...start },
       rootElement: "ListBucketResult",

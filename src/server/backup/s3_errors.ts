@@ -9,12 +9,14 @@ import { DeniedError, NotFoundError, type RaftError, RefusedError } from "../../
 import { S3_PART_BYTES } from "../../base/limits.ts";
 import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
-import { PolicyDeniedError } from "./destination.ts";
+import { NoDestinationError, PolicyDeniedError } from "./destination.ts";
 
 export interface FailedRequest {
   readonly host: string;
   readonly proxy: EnvironmentProxy | null;
   readonly bodyBytes: number;
+  /** True if an earlier request has succeeded, so that the endpoint is known to be right. */
+  readonly isEndpointProven: boolean;
 }
 
 export interface S3Rejection {
@@ -28,6 +30,11 @@ export interface S3Rejection {
 const EXPIRED_CODES = ["ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"];
 const TOO_LARGE_CODES = ["EntityTooLarge", "MaxMessageLengthExceeded"];
 const DIGEST_CODES = ["BadDigest", "XAmzContentSHA256Mismatch"];
+const MISSING_CODES = ["NoSuchKey", "NoSuchUpload"];
+
+/** How Node, Bun and Deno describe a certificate whose authority they do not know. */
+const UNTRUSTED_CERTIFICATE =
+  /self.signed certificate|unable to (?:get|verify) .*certificate|UnknownIssuer|CaUsedAsEndEntity/;
 
 /** The default request body limit of nginx, which is the smallest limit in common use. */
 const COMMON_BODY_LIMIT_BYTES = 1_048_576;
@@ -39,6 +46,11 @@ export const RANGE_FIX = "the S3 server and any proxy in front of it must suppor
 
 export function isThrottled({ status, code }: S3Rejection): boolean {
   return status === 503 || status === 429 || code === "SlowDown";
+}
+
+/** True for a 404 that is not S3's own error. A proxy sends it while it has no route. */
+export function isUnexplainedNotFound({ status, code }: S3Rejection): boolean {
+  return status === 404 && !MISSING_CODES.includes(code) && code !== "NoSuchBucket";
 }
 
 /**
@@ -63,15 +75,23 @@ export function rejectionError(rejection: S3Rejection, request: FailedRequest): 
   const withFallback = (fix: string): { fix: string[] } => ({
     fix: causes.length > 0 ? causes : [fix],
   });
+  if (isUnexplainedNotFound(rejection) && request.isEndpointProven) {
+    const fix = "a proxy or load balancer may have no route to the S3 server: check both";
+    return new NetworkError("EIO", message, withFallback(fix));
+  }
   if (status === 401 || status === 403 || code === "RequestTimeTooSkewed") {
     const fix = "check the credentials and --s3-region; the credentials need list, get, put and " +
       "delete permissions";
     if (code === "AccessDenied") return new PolicyDeniedError(message, withFallback(fix));
     return new DeniedError(message, withFallback(fix));
   }
-  return status === 404
-    ? new NotFoundError(message, withFallback("check --s3-endpoint, and that the bucket exists"))
-    : new RefusedError(message, [], withFallback("check --s3-endpoint and --s3-region"));
+  if (status !== 404) {
+    return new RefusedError(message, [], withFallback("check --s3-endpoint and --s3-region"));
+  }
+  const advice = withFallback("check --s3-endpoint, and that the bucket exists");
+  return MISSING_CODES.includes(code)
+    ? new NotFoundError(message, advice)
+    : new NoDestinationError(message, advice);
 }
 
 export function unreachableError(
@@ -84,6 +104,9 @@ export function unreachableError(
     return new NetworkError(code, message, { fix: [RANGE_FIX] });
   }
   const fix = proxy === null ? [] : [proxyFix(proxy)];
+  if (UNTRUSTED_CERTIFICATE.test(reason)) {
+    fix.unshift("to trust a private certificate authority, set NODE_EXTRA_CA_CERTS=FILE");
+  }
   // A server that rejects a large body may close the connection before the client reads the 413
   // response.
   if (code !== "ETIMEDOUT" && bodyBytes > COMMON_BODY_LIMIT_BYTES) {

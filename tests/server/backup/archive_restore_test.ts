@@ -259,7 +259,7 @@ describe("a SQL cluster whose S3 credentials do not cover the archive", () => {
   const OFF = "--restore latest --archive-keep 0s";
 
   function reject({ store }: ArchiveWorld, paths: RegExp, code = "AccessDenied"): void {
-    const request = { host: "s3", proxy: null, bodyBytes: 0 };
+    const request = { host: "s3", proxy: null, bodyBytes: 0, isEndpointProven: true };
     const error = rejectionError({ status: 403, code, summary: code }, request);
     store.disk.faults.onCall = ({ path }) => paths.test(path) ? error as never : "ok";
   }

@@ -1,8 +1,11 @@
 /** Tests the S3 backup destination against a loopback mock, with a manual clock. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { createServer as createTlsServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { describe, it } from "node:test";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
+import { isMissing } from "../../../src/server/backup/file_head.ts";
 import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
 import { RaftError } from "../../../src/base/errors.ts";
 import {
@@ -18,6 +21,7 @@ import {
   canStreamWithLength,
   type EnvironmentProxy,
 } from "../../../src/base/runtime/fetch_behavior.ts";
+import { TestAuthority } from "../../e2e/kit/certificates.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 import { type Fault, type Reply, S3Mock } from "./s3_mock.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
@@ -43,7 +47,11 @@ const runtime = await detectRuntime();
 function itWithStore(
   name: string,
   body: (world: World) => Promise<void>,
-  { proxy = null }: { readonly proxy?: EnvironmentProxy | null } = {},
+  { proxy = null, startServer }: {
+    readonly proxy?: EnvironmentProxy | null;
+    /** Returns the URL of a server that replaces the mock. */
+    readonly startServer?: () => Promise<string>;
+  } = {},
 ): void {
   it(name, async () => {
     const [mock, clock, stopping] = [new S3Mock(), new ManualClock(), new AbortController()];
@@ -60,9 +68,10 @@ function itWithStore(
       return setTimer(callback, delayMs);
     };
     clock.defer = queueMicrotask.bind(globalThis);
+    const mockUrl = await mock.start();
     const bucket = s3Destination({
       name: "s3://bucket",
-      bucketUrl: `${await mock.start()}/bucket`,
+      bucketUrl: `${await startServer?.() ?? mockUrl}/bucket`,
       prefix: PREFIX,
       pagesMax: 3,
       region: "here",
@@ -136,6 +145,11 @@ describe("s3Destination", () => {
     const names = [];
     for await (const page of destination.listFolder("a/", "")) names.push(...page);
     assert.deepEqual(names, ["a/1", "a/2", "a/3", "a/4", "a/5"]);
+  });
+
+  itWithStore("skips the start of a listing", async ({ destination }) => {
+    for (const name of ["a.1", "a.2", "a.3", "b"]) await destination.write(name, SMALL);
+    assert.deepEqual(await destination.list("a.", "a.2"), [{ name: "a.3", bytes: 3 }]);
   });
 
   itWithStore("skips the start of a folder's listing", async ({ destination }) => {
@@ -386,6 +400,65 @@ describe("an outage of S3", () => {
   }
 });
 
+describe("status 404 from S3", () => {
+  const RANGE = { offset: 0, bytes: 3 };
+  const notFromS3: Readonly<Record<string, Reply>> = {
+    "without a body": [404],
+    "with a proxy's page": [404, "404 page not found"],
+    "with a gateway's error code": [404, failure("RouteNotFound")],
+  };
+
+  itWithStore("with NoSuchKey means that the file is missing", async ({ mock, destination }) => {
+    assert.ok(isMissing(await rejectionOf(destination.read("file", RANGE), RaftError)));
+    mock.fault = () => [404, failure("NoSuchKey")];
+    await destination.remove("file");
+    assert.equal(mock.calls.length, 2);
+  });
+
+  itWithStore("with NoSuchBucket fails at once", async ({ mock, destination, pausesMs }) => {
+    await destination.write("file", SMALL);
+    mock.fault = () => [404, failure("NoSuchBucket")];
+    const error = await rejectionOf(destination.read("file", RANGE), RaftError);
+    assert.deepEqual([error.code, isMissing(error), pausesMs], ["not_found", false, []]);
+    await assert.rejects(destination.remove("file"), { code: "not_found" });
+  });
+
+  for (const [name, reply] of Object.entries(notFromS3)) {
+    itWithStore(`${name} only delays a call`, async ({ mock, destination, clock }) => {
+      await destination.write("file", SMALL);
+      let endMs = 45_000;
+      mock.fault = () => clock.atMs < endMs ? reply : undefined;
+      assert.deepEqual([...await destination.read("file", RANGE)], [1, 2, 3]);
+      endMs = clock.atMs + 45_000;
+      await destination.remove("file");
+      assert.equal(mock.objects.size, 0);
+    });
+
+    itWithStore(`${name} never hides a listed file`, async ({ mock, destination }) => {
+      await destination.write("file", SMALL);
+      mock.fault = (kind) => kind === "GET file" ? reply : undefined;
+      await assert.rejects(destination.read("file", RANGE), { code: "EIO" });
+    });
+
+    itWithStore(`${name} means missing if a listing lacks the file`, async (world) => {
+      const { mock, destination, pausesMs } = world;
+      await destination.write("file.verified", SMALL);
+      mock.fault = (kind) => kind === "GET file" ? reply : undefined;
+      const error = await rejectionOf(destination.read("file", RANGE), RaftError);
+      assert.deepEqual([isMissing(error), pausesMs], [true, []]);
+    });
+
+    itWithStore(`${name} fails at once at a wrong endpoint`, async (world) => {
+      const { mock, destination, pausesMs } = world;
+      mock.fault = () => reply;
+      for (const call of [() => destination.list(""), () => destination.read("file", RANGE)]) {
+        const error = await rejectionOf(call(), RaftError);
+        assert.deepEqual([error.code, isMissing(error), pausesMs], ["not_found", false, []]);
+      }
+    });
+  }
+});
+
 describe("the first suggested fix of an S3 error", () => {
   const proxy = { variable: "https_proxy", host: "proxy.test:3128" };
   const cases: readonly (readonly [Reply, string, RegExp, EnvironmentProxy?])[] = [
@@ -413,4 +486,18 @@ describe("the first suggested fix of an S3 error", () => {
     assert.ok(error.message.includes(proxy.host));
     assert.match(error.fix[0]!, /NO_PROXY/);
   }, { proxy });
+
+  const server = { close: () => {} };
+  const startServer = async (): Promise<string> => {
+    const authority = await TestAuthority.create();
+    const { certificate, key } = await authority.issue({ name: "s3", isForServers: true });
+    const started = createTlsServer({ cert: certificate, key }, (_, response) => response.end());
+    await new Promise<void>((resolve) => started.listen(0, "127.0.0.1", resolve));
+    server.close = () => void started.close();
+    return `https://127.0.0.1:${(started.address() as AddressInfo).port}`;
+  };
+  itWithStore("names the variable that trusts a private CA", async ({ destination }) => {
+    const error = await rejectionOf(destination.list(""), RaftError).finally(server.close);
+    assert.match(error.fix[0]!, /NODE_EXTRA_CA_CERTS/);
+  }, { startServer });
 });

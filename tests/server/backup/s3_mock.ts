@@ -85,7 +85,7 @@ export class S3Mock {
         const [from, to] = headers.range!.match(/\d+/g)!.map(Number);
         return this.objects.has(key)
           ? [206, this.objects.get(key)!.subarray(from, to! + 1)]
-          : [404];
+          : [404, "<Error><Code>NoSuchKey</Code></Error>"];
       }
       case "POST uploads":
         this.uploads.set(id, { key, parts: [] });

@@ -50,6 +50,7 @@ describe("raft backup verify", () => {
     failToOpen(world, files[0]!, "ENOENT");
     const { backups } = await world.document(`backup verify ${SHARE}`);
     assert.deepEqual(backups, [{ file: files[1], ok: true, keyId: null }]);
+    assert.ok((await world.run(`backup verify ${SHARE}`)).errors.includes(files[0]!));
     for (const flags of [`--file ${files[0]}`, "--cluster other"]) {
       assert.equal((await world.run(`backup verify ${SHARE} ${flags}`)).exit, 3);
     }

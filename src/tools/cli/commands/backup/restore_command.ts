@@ -198,7 +198,10 @@ export const backupVerify = declareCommand({
         const onProgress = (bytes: number): void => progress(doneBytes + bytes, totalBytes);
         const verdict = await verifyStoredBackup(io, backup, runtime.clock, onProgress);
         progress(doneBytes += backup.bytes, totalBytes);
-        if (verdict === "removed") continue;
+        if (verdict === "removed") {
+          context.warn(`warning: ${backup.file} was not verified: it was deleted during the check`);
+          continue;
+        }
         const keyId = await keyIdOfBackup(io, backup);
         checked.push({ backup, keyId, problem: verdict === "intact" ? null : verdict });
       }
