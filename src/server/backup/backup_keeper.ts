@@ -25,8 +25,9 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Note } from "../../base/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
-import type { Backup } from "./backup_names.ts";
+import { type Backup, backupsInListing } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
+import type { PolledListing } from "./polled_listing.ts";
 import { longestRetentionMs } from "./retention.ts";
 import {
   type BackupSource,
@@ -55,6 +56,8 @@ export interface BackupKeeperOptions {
   /** A backup is due if none has reached `startIndex`. Without `lastChunk`, no chunk is deleted. */
   readonly archive?: { readonly startIndex: number; readonly lastChunk: unknown } | undefined;
   readonly archiveKeepMs?: number;
+  /** Without it, each attempt lists all files. */
+  readonly listing?: PolledListing;
 }
 
 type BackupAttemptOptions = Omit<
@@ -219,13 +222,15 @@ export class BackupKeeper {
 
   /** Never rejects. */
   async #attemptBackup(signal: AbortSignal): Promise<void> {
-    const { runtime: { clock }, destination, everyMs, logger } = this.#options;
+    const { runtime: { clock }, destination, everyMs, logger, listing } = this.#options;
     let pauseMs = Math.min(BACKUP_POLL_MS, everyMs / 10);
     try {
       const source = await this.#options.source();
       const io = destination.open(signal);
       const polling = destination.open(signal, { failsFast: true });
-      const earlierBackups = await listBackups(polling, source.clusterName);
+      const earlierBackups = listing === undefined
+        ? await listBackups(polling, source.clusterName)
+        : backupsInListing(await listing.list(polling));
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
       const known = this.#lastBackup;
       this.#lastBackup = earlierBackups.findLast(isOwn) ?? null;

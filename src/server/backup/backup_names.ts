@@ -55,10 +55,15 @@ export function parseClusterName(file: string): string {
   return decodeURIComponent(file.slice(0, file.indexOf(".")).replaceAll("=", "%"));
 }
 
+/** Pads a backup number or a record's sequence number, so that names sort in numeric order. */
+export function paddedNumber(number: number): string {
+  return String(number).padStart(6, "0");
+}
+
 export function backupFileName(name: BackupName, kind: "snapshot" | "verified"): string {
   const { clusterName, number, timeMs, clusterId, index, token } = name;
   const time = new Date(timeMs).toISOString().replaceAll(":", "");
-  const parts = [String(number).padStart(6, "0"), time, clusterId, index, token, kind];
+  const parts = [paddedNumber(number), time, clusterId, index, token, kind];
   return clusterFilePrefix(clusterName) + parts.join(".");
 }
 

@@ -24,6 +24,7 @@ import {
   parseRetiredName,
   type RecordedMember,
 } from "./membership_record.ts";
+import type { PolledListing } from "./polled_listing.ts";
 import { isIntact } from "./take_backup.ts";
 
 const RELISTINGS_MAX = 3;
@@ -100,9 +101,10 @@ export async function readHistories(
   io: DestinationIo,
   clusterName: string,
   cache: ScanCache = new ScanCache(),
+  listing: PolledListing | null = null,
 ): Promise<History[]> {
   for (let relistings = 0;; relistings += 1) {
-    const files = await io.list(clusterFilePrefix(clusterName));
+    const files = await (listing?.list(io) ?? io.list(clusterFilePrefix(clusterName)));
     cache.retain(files);
     cache.hasEncryptionMarker = files.some(({ name }) =>
       name === encryptionMarkerName(clusterName)
@@ -112,6 +114,7 @@ export async function readHistories(
     } catch (error) {
       // A leader may have replaced its membership record after the listing.
       if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
+      listing?.forget();
     }
   }
 }

@@ -41,6 +41,7 @@ import {
   recordFileName,
   retiredMarkerName,
 } from "./membership_record.ts";
+import type { PolledListing } from "./polled_listing.ts";
 import { endOf } from "./replay_plan.ts";
 import { RestoreCheck, type RestoreCheckOptions } from "./restore_check.ts";
 import { DeniedError } from "../../base/errors.ts";
@@ -62,6 +63,7 @@ export interface WatchOptions extends RestoreCheckOptions, Pick<BackupKeeperOpti
   readonly allowNew: boolean;
   /** Without it, only the SQL store has an archive. */
   readonly archiveKeys?: boolean;
+  readonly listing: PolledListing;
 }
 
 export class DestinationWatch {
@@ -168,6 +170,7 @@ export class DestinationWatch {
    * index of this cluster's latest backup, or 0.
    */
   async beforeBackup(): Promise<Index> {
+    this.#options.listing.forget();
     await this.#enqueuePoll().catch((error) => {
       const isAlone = this.#histories.every((one) => one === this.#ownHistory || one.isRetired);
       if (!isAlone && !this.#ownHistory?.record) throw error;
@@ -223,8 +226,12 @@ export class DestinationWatch {
   }
 
   async #poll(): Promise<void> {
-    const histories = await readHistories(this.#io, this.#node.cluster.clusterName, this.#cache)
+    const { listing } = this.#options;
+    const { clusterName } = this.#node.cluster;
+    const histories = await readHistories(this.#io, clusterName, this.#cache, listing)
       .catch((error) => {
+        // During an outage, the numbers in new names can move past the ranges that are polled.
+        listing.forget();
         this.#restoreCheck.listingFailed(error);
         throw error;
       });

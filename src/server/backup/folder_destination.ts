@@ -54,7 +54,7 @@ export class FolderDestination implements Destination {
       );
     return {
       keys: this.#keys,
-      list: (prefix) => this.#list(prefix, signal),
+      list: (prefix, after = "") => this.#list(prefix, after, signal),
       listFolder: (folder) => this.#listPages(folder, signal),
       listUnfinished: async (prefix) =>
         (await this.#listFileNames(prefix, PARTIAL, signal))
@@ -100,9 +100,10 @@ export class FolderDestination implements Destination {
     }
   }
 
-  async #list(prefix: string, signal: AbortSignal): Promise<StoredFile[]> {
+  async #list(prefix: string, after: string, signal: AbortSignal): Promise<StoredFile[]> {
     const found: StoredFile[] = [];
     for (const name of await this.#listFileNames(prefix, COMPLETE, signal)) {
+      if (name <= after) continue;
       const bytes = await this.#callWithTimeout(
         signal,
         () => this.#runtime.files.size(this.#pathOf(name)),

@@ -18,7 +18,7 @@
 import type { LostPeriod } from "../../base/recovery_record.ts";
 import { sha256OfText } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
-import { clusterFilePrefix } from "./backup_names.ts";
+import { clusterFilePrefix, paddedNumber } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 
 export interface RecordedMember {
@@ -88,7 +88,7 @@ const RECORD_FILE = /^[\w=-]*\.(\d{6,15})\.([0-9a-f]{32})\.([0-9a-f]{8})(\.held)
 const RETIRED_FILE = /^[\w=-]*\.([0-9a-f]{32})\.retired$/;
 
 export function recordFileName(clusterName: string, name: RecordName): string {
-  const parts = [String(name.sequence).padStart(6, "0"), name.clusterId, name.token];
+  const parts = [paddedNumber(name.sequence), name.clusterId, name.token];
   return `${clusterFilePrefix(clusterName)}${parts.join(".")}${name.isHeld ? ".held" : ""}.members`;
 }
 

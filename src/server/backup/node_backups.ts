@@ -16,6 +16,7 @@ import { BackupKeeper } from "./backup_keeper.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
 import { DestinationWatch, type WatchOptions } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
+import { PolledListing } from "./polled_listing.ts";
 import { listBackups, type OpenedSnapshot } from "./take_backup.ts";
 
 /** How long to wait for the cleanup of an aborted upload after the node stops. */
@@ -47,8 +48,10 @@ export class BackupSchedule {
   /** Starts the backup tasks, which run until the node stops. */
   start(node: BackedUpNode): NodeBackups {
     const { runtime: { clock }, destination, everyMs, archiveKeepMs, archiveKeys } = this.#options;
+    const listing = new PolledListing(node.cluster.clusterName, clock);
     const watch = new DestinationWatch(node, {
       ...this.#options,
+      listing,
       onNoBackup: () => keeper.forgetLastBackup(),
     });
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
@@ -63,6 +66,7 @@ export class BackupSchedule {
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
       archive,
+      listing,
       logger: node.logger,
       isWriter: node.leads,
       wouldEndangerTransfer: node.wouldEndangerTransfer,
