@@ -116,7 +116,7 @@ export class SimulatedClock implements Clock {
 
   /** Returns the host's monotonic time, in milliseconds. */
   nowMs(): number {
-    return this.#settings.nowMs;
+    return this.#settings.nowMs + this.#process.blockedMs * this.#settings.rate;
   }
 
   /** Returns the host's wall clock time, in milliseconds since the Unix epoch. */

@@ -11,6 +11,9 @@
  *
  * A failed write-back behaves as on Linux. Each descriptor reports the error to one sync, and later
  * syncs succeed without the lost pages. Reads return the older bytes after an eviction.
+ *
+ * A disk can be slow in two ways. After `dropCache`, reads take `coldReadMs`, and `readNow` blocks
+ * its process for that long. With `syncBytesPerMs`, each sync delays the later syncs and reads.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -22,7 +25,7 @@ import {
   type LockHolder,
 } from "../../../base/runtime/runtime.ts";
 import type { Prng } from "../prng.ts";
-import { drawLatencyMs, type Latency } from "./latency.ts";
+import { ceilToTimeStep, drawLatencyMs, type Latency } from "./latency.ts";
 import type { SimulatedInode, WriteBackFailure } from "./simulated_inode.ts";
 import { SimulatedNamespace } from "./simulated_namespace.ts";
 import { SimulatedCrashError, type SimulatedProcess } from "./simulated_process.ts";
@@ -120,6 +123,15 @@ export class SimulatedDisk {
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is negative`);
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#scheduler.nowMs + durationMs);
+  }
+
+  /**
+   * Drops a file's synced pages from the page cache. Does nothing if the file does not exist.
+   *
+   * @ignore
+   */
+  dropCache(path: string): void {
+    this.#namespace.file(path)?.dropCache();
   }
 
   /** Fails the next sync of a file with `EIO`. */
@@ -322,6 +334,10 @@ export class SimulatedDisk {
     const verdict = this.#beginCall({ owner, kind: "sync", path });
     if (verdict === "crash-before") return;
     const batch = inode.beginSync();
+    const { syncBytesPerMs } = this.faults;
+    if (syncBytesPerMs !== undefined) {
+      this.stall(this.#queueMs + ceilToTimeStep(batch.pages.size * PAGE_BYTES / syncBytesPerMs));
+    }
     let failure = verdict instanceof Error ? verdict : null;
     const unlucky = this.faults.syncErrorChance > 0 &&
       this.#prng.chance(this.faults.syncErrorChance);
@@ -368,17 +384,24 @@ export class SimulatedDisk {
   }
 
   #read(file: OpenFile, target: Uint8Array, position: number): Promise<number> {
-    const { owner, path } = file;
-    const latency = this.faults.readLatency;
+    const { owner, inode, path } = file;
+    const { readLatency, coldReadMs = 0 } = this.faults;
+    const latency = inode.isCold(position, target.length)
+      ? { minMs: coldReadMs, typicalMs: coldReadMs, tailChance: 0, tailMs: 0 }
+      : readLatency;
     const effect = () => this.#readOrFail(file, target, position);
     return this.#scheduleRequest({ owner, kind: "read", path, latency, effect });
   }
 
   #readNow(file: OpenFile, target: Uint8Array, position: number): number {
-    const { owner, path } = file;
+    const { owner, inode, path } = file;
     if (!owner.alive) throw new SimulatedCrashError(owner.name);
     const verdict = this.#beginCall({ owner, kind: "read", path });
     if (verdict instanceof Error) throw verdict;
+    if (inode.isCold(position, target.length)) {
+      const queueMs = Math.max(0, this.#queueMs - owner.blockedMs);
+      owner.block(queueMs + (this.faults.coldReadMs ?? 0));
+    }
     if (verdict === "ok") return this.#readOrFail(file, target, position);
     if (verdict === "crash-after") owner.crash("power_loss");
     throw new SimulatedCrashError(owner.name);
@@ -456,7 +479,12 @@ export class SimulatedDisk {
   #drawDelayMs(latency: Latency): number {
     const waitMs = drawLatencyMs(this.#prng, latency);
     const metadata = latency === this.faults.metadataLatency;
-    return metadata ? waitMs : waitMs + Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);
+    return metadata ? waitMs : waitMs + this.#queueMs;
+  }
+
+  /** How long a sync or a read that starts now waits for a stall, or for earlier syncs. */
+  get #queueMs(): number {
+    return Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);
   }
 }
 
@@ -501,6 +529,18 @@ export interface DiskFaults {
   syncLatency: Latency;
   /** How long a read takes. */
   readLatency: Latency;
+  /**
+   * How long a read takes, even a synchronous one, if it needs a page that `dropCache` has dropped.
+   *
+   * @ignore
+   */
+  coldReadMs?: number | undefined;
+  /**
+   * If set, the syncs of all files share one queue, which writes this many bytes per millisecond.
+   *
+   * @ignore
+   */
+  syncBytesPerMs?: number | undefined;
   /** How long all other asynchronous calls take. */
   metadataLatency: Latency;
   /** The probability that a write flushes some dirty sectors to disk without a sync. */

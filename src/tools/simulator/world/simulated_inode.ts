@@ -58,6 +58,8 @@ export class SimulatedInode {
   #pendingSyncs: SyncBatch[] = [];
   /** Pages that a failed write-back marked as clean, although they differ from the disk. */
   readonly #failedPages = new Set<number>();
+  /** Pages that count as absent from the cache. This only makes their next read slower. */
+  #coldPages = new Set<number>();
   /** A forked file shares page buffers with its copy, so they must never be reused. */
   #isForked = false;
   readonly #pagePool: Uint8Array[];
@@ -90,6 +92,7 @@ export class SimulatedInode {
     for (let at = position; at < end;) {
       const page = Math.floor(at / PAGE_BYTES);
       const pageEnd = Math.min(end, (page + 1) * PAGE_BYTES);
+      this.#coldPages.delete(page);
       if (!this.#cachedPages.has(page) && !this.#durablePages.has(page)) zero ??= isZero(bytes);
       const skip = zero === true && !this.#cachedPages.has(page) && !this.#durablePages.has(page);
       if (!skip) {
@@ -109,6 +112,7 @@ export class SimulatedInode {
       const page = Math.floor(at / PAGE_BYTES);
       const pageEnd = Math.min(end, (page + 1) * PAGE_BYTES);
       const bytes = this.#cachedPages.get(page);
+      this.#coldPages.delete(page);
       if (bytes === undefined) target.fill(0, at - position, pageEnd - position);
       else if (pageEnd - at === PAGE_BYTES) target.set(bytes, at - position);
       else {
@@ -118,6 +122,22 @@ export class SimulatedInode {
       at = pageEnd;
     }
     return Math.max(0, end - position);
+  }
+
+  /** Makes the next read of each synced page go to the disk. */
+  dropCache(): void {
+    const pages = [...this.#durablePages.keys()];
+    this.#coldPages = new Set(pages.filter((page) => !this.#dirtySectorMasks.has(page)));
+  }
+
+  /** True if a range has a page that was neither read nor written since `dropCache`. */
+  isCold(position: number, bytes: number): boolean {
+    if (this.#coldPages.size === 0) return false;
+    const end = position + bytes;
+    for (let page = Math.floor(position / PAGE_BYTES); page * PAGE_BYTES < end; page++) {
+      if (this.#coldPages.has(page)) return true;
+    }
+    return false;
   }
 
   /** Returns the bytes on the disk, without the changes that only the cache has. */

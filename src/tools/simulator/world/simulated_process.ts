@@ -46,6 +46,8 @@ export class SimulatedProcess implements EventOwner {
   #eventsDueInPause: ScheduledEvent[] = [];
   #alive = true;
   #paused = false;
+  #blockedUntilMs = 0;
+  #isBlocked = false;
   #lastAdmittedSequence = -1;
   /**
    * The last event that `resume` requeued. Until it has run, `deliver` queues callbacks to preserve
@@ -70,6 +72,15 @@ export class SimulatedProcess implements EventOwner {
     return this.#paused;
   }
 
+  /**
+   * The virtual time that the process still spends in blocking calls.
+   *
+   * @ignore
+   */
+  get blockedMs(): number {
+    return this.#isBlocked ? this.#blockedUntilMs - this.#queue.nowMs : 0;
+  }
+
   /** Runs `callback` in this process after `delayMs`, unless the process has crashed by then. */
   schedule(callback: () => void, delayMs: number): ScheduledEvent {
     return this.#queue.add({ callback, delayMs, owner: this });
@@ -88,7 +99,7 @@ export class SimulatedProcess implements EventOwner {
   deliver(callback: () => void): void {
     if (!this.#alive) return;
     const catchingUp = this.#lastAdmittedSequence < this.#catchUpSequence;
-    if (this.#paused || catchingUp) this.schedule(callback, 0);
+    if (this.#paused || this.#isBlocked || catchingUp) this.schedule(callback, 0);
     else callback();
   }
 
@@ -116,6 +127,28 @@ export class SimulatedProcess implements EventOwner {
   resume(): void {
     if (!this.#alive || !this.#paused) return;
     this.#paused = false;
+    this.#requeueHeldEvents();
+  }
+
+  /**
+   * Lets a synchronous call take `durationMs`. Virtual time cannot pass within an event, so the
+   * process's clock runs ahead instead, and its later events wait until virtual time has caught up.
+   *
+   * @ignore
+   */
+  block(durationMs: number): void {
+    const delayMs = this.blockedMs + durationMs;
+    const untilMs = this.#blockedUntilMs = this.#queue.nowMs + delayMs;
+    this.#isBlocked = true;
+    const callback = (): void => {
+      if (this.#blockedUntilMs !== untilMs) return;
+      this.#isBlocked = false;
+      this.#requeueHeldEvents();
+    };
+    this.#queue.add({ callback, delayMs, owner: null });
+  }
+
+  #requeueHeldEvents(): void {
     const waiting = this.#eventsDueInPause;
     this.#eventsDueInPause = [];
     for (const event of waiting) {
@@ -128,7 +161,7 @@ export class SimulatedProcess implements EventOwner {
   admit(event: ScheduledEvent): boolean {
     assert(event.owner === this, "the admitted event belongs to another process");
     if (!this.#alive) return false;
-    if (this.#paused) {
+    if (this.#paused || this.#isBlocked) {
       this.#eventsDueInPause.push(event);
       return false;
     }

@@ -416,3 +416,34 @@ test("writing zeros allocates no pages", () => {
   inode.write(new Uint8Array([1]), 5_000_000);
   assert.equal(inode.pageCount, 1);
 });
+
+test("a synchronous read of a dropped page blocks its process, but only once", async () => {
+  const rig = new Rig(1, { coldReadMs: 8 });
+  await rig.do(async (files) => {
+    const { clock } = rig.machine.runtime!;
+    const file = await files.open("file", "create");
+    file.write([new Uint8Array(8192).fill(1)], 0);
+    await new Promise((resolve) => file.sync(resolve));
+    rig.machine.disk.dropCache("file");
+    const [startMs, virtualStartMs] = [clock.nowMs(), rig.world.scheduler.nowMs];
+    const timer = sleep(clock, 1);
+    for (const position of [0, 4096, 0]) file.readNow!(new Uint8Array(1), position);
+    assert.equal(clock.nowMs() - startMs, 16);
+    await timer;
+    assert.equal(rig.world.scheduler.nowMs - virtualStartMs, 16);
+  });
+});
+
+test("with a limited rate, a small sync waits for the large sync of another file", async () => {
+  const rig = new Rig(1, { syncBytesPerMs: 4096 });
+  await rig.do(async (files) => {
+    const { clock } = rig.machine.runtime!;
+    const [large, small] = [await files.open("a", "create"), await files.open("b", "create")];
+    large.write([new Uint8Array(100 * 4096).fill(1)], 0);
+    small.write([Uint8Array.of(1)], 0);
+    const startMs = clock.nowMs();
+    large.sync(() => {});
+    await new Promise((resolve) => small.sync(resolve));
+    assert.ok(clock.nowMs() - startMs >= 101);
+  });
+});
