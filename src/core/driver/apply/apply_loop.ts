@@ -38,6 +38,7 @@ import {
   describeCommandId,
 } from "../../state_machine/exactly_once/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../state_machine/hooked_state_machine.ts";
+import type { Store } from "../../state_machine/store.ts";
 import type { Log, RecordBatch } from "../../storage/log/log.ts";
 import {
   RECORD_HEADER_BYTES,
@@ -161,8 +162,11 @@ export class ApplyLoop {
   #isPartiallyApplied = false;
   /** The last entry that the time limit has interrupted. */
   #interruptedIndex: Index = 0;
-  /** The number of readers that have paused the loop with `setPaused`. */
+  /** The number of readers and loads that have paused the loop with `setPaused`. */
   #pauseCount = 0;
+  /** The last entry for which the loop has waited in `#pauseForPages`. */
+  #preloadedIndex: Index = 0;
+  readonly #database: Store["database"];
   #isRestoring = false;
   #nextRestore: PendingRestore | null = null;
   /** The batch of entries that was last read from storage. */
@@ -188,6 +192,7 @@ export class ApplyLoop {
     this.#applyMs = options.appliedPosition.applyMs;
     // A page change is applied at once, and can have a megabyte.
     const { slices, database } = options.gate.store;
+    this.#database = database;
     this.#clockCheckMask = slices.appliesInParts && !database ? CLOCK_STRIDE_ENTRIES - 1 : 0;
     this.#replayedIndex = options.log.lastIndex;
     this.#setPosition(options.appliedPosition);
@@ -452,6 +457,7 @@ export class ApplyLoop {
         if (index === groupEnd) {
           groupEnd = this.#lookahead.prefetch(batch.bytes, offset, index, last);
         }
+        if (this.#database !== null && this.#pauseForPages(batch.bytes, offset, index)) break;
         const wasPartial = this.#isPartiallyApplied;
         this.#isPartiallyApplied = !this.#applyRecord(batch.bytes, offset);
         if (this.#isPartiallyApplied) {
@@ -475,6 +481,22 @@ export class ApplyLoop {
       if (!this.#isRestoring) this.#failAtEntry(batch.bytes, offset, error);
       return false;
     }
+    return true;
+  }
+
+  /**
+   * Pauses the loop, and returns true, if the entry's pages must first be read from a slow disk. It
+   * pauses only once for each entry, even if a snapshot replaces the files meanwhile.
+   */
+  #pauseForPages(bytes: Uint8Array, offset: number, index: Index): boolean {
+    if (index === this.#preloadedIndex) return false;
+    if (recordKind(bytes, offset) !== EntryKind.command) return false;
+    const command = recordPayload(bytes, offset).subarray(COMMAND_ID_BYTES);
+    const loading = this.#database?.preload?.(command);
+    if (!loading) return false;
+    this.#preloadedIndex = index;
+    this.setPaused(true);
+    loading.then(() => this.setPaused(false)).catch((error) => this.#fail(error));
     return true;
   }
 

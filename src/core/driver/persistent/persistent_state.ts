@@ -37,6 +37,7 @@ interface PersistentParts {
   readonly storage: RaftStorage;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly electionTimeoutMs?: number;
 }
 
 /** Returns the position to save, or null if the state is inconsistent. */
@@ -282,8 +283,11 @@ export class PersistentState {
         dataPath: this.#files.path,
         files: this.#files.files,
         clock: this.#parts.clock,
-        ...this.damageAlarm &&
-          { damageAlarm: this.damageAlarm, checkSpace: () => this.onSpaceSuspect() },
+        ...this.damageAlarm && {
+          damageAlarm: this.damageAlarm,
+          checkSpace: () => this.onSpaceSuspect(),
+          electionTimeoutMs: this.#parts.electionTimeoutMs,
+        },
         save: () => this.save(),
         reportDamage: (error) => {
           // `closeFiles` waits for a running flush. The next start must not resume if that fails.

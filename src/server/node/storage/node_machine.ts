@@ -22,6 +22,7 @@ import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../../core/driver/inbox.ts";
 import { HANDLER_TIMEOUT_MS_DEFAULT } from "../../../base/limits.ts";
 import { hookNamesOf } from "../../../core/state_machine/store_adapter.ts";
+import { timingOf } from "../options/derived_options.ts";
 
 type Deps = Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "storage">;
 
@@ -55,7 +56,10 @@ export class NodeMachine {
     });
     const { files, keys } = this.gate.store;
     this.store = keys instanceof KeyValueStore ? keys : null;
-    this.persistent = files ? new PersistentState(files, { ...deps, gate: this.gate }) : undefined;
+    const { electionTimeoutMs } = timingOf(deps.options);
+    this.persistent = files
+      ? new PersistentState(files, { ...deps, gate: this.gate, electionTimeoutMs })
+      : undefined;
     this.replayCheck = this.gate.store.stamping === null
       ? undefined
       : new ReplayCheck({ ...deps, gate: this.gate, acceptedIndex: deps.options.acceptReplay });

@@ -96,6 +96,8 @@ export class FollowerDatabase {
   #publishedSchema: PublishedSchema | null = null;
   /** The number of dirty pages at which the next flush starts. */
   #flushPagesMin = FLUSH_PAGES;
+  /** The state of `#mustLoad`. It is `loaded` only during the publication that follows a load. */
+  #loadState: "idle" | "loading" | "loaded" = "idle";
   #failure: unknown = null;
   /** Resumes `#flushUntilEnded` while it waits for work. */
   #wakeFlushLoop: () => void = () => {};
@@ -188,7 +190,7 @@ export class FollowerDatabase {
   /**
    * Appends the unpublished pages to the WAL. If they do not fit, or the schema has changed, the
    * WAL _restarts_: it is rewritten from its beginning, with all dirty pages. Returns false, and
-   * writes nothing, if a restart is needed but not yet possible.
+   * writes nothing, if a restart is needed but not yet possible, or if the pages are being loaded.
    */
   #writeWal(wal: WalWriter): boolean {
     const files = this.#files;
@@ -198,15 +200,17 @@ export class FollowerDatabase {
     const hasNewSchema = this.#hasNewSchema();
     let numbers = this.#unpublishedPages;
     const fitsInWal = numbers.size <= Math.min(wal.freeFrames, PUBLISHED_PAGES_MAX);
-    if (hasNewSchema || !fitsInWal) {
+    const mustRestart = hasNewSchema || !fitsInWal;
+    if (mustRestart) {
       // A restart would overwrite pages that running reads still use, so none may be running.
       const canRestart = scheduler.pool.isIdle && dirtyPages.size <= PUBLISHED_PAGES_MAX;
       if (!canRestart) return false;
       // SQLite would ignore an empty WAL, and with it the new size of the database. The first page
       // is therefore included even if it is not dirty.
       numbers = new Set([FIRST_PAGE, ...dirtyPages.keys()]);
-      wal.restart();
     }
+    if (this.#mustLoad(numbers)) return false;
+    if (mustRestart) wal.restart();
     if (hasNewSchema) {
       const pages = [...findSchemaPages(read)].filter((number) => number !== FIRST_PAGE);
       this.#publishedSchema = { firstPage: schemaPartOf(read(FIRST_PAGE)), pages };
@@ -219,6 +223,20 @@ export class FollowerDatabase {
     scheduler.writtenPosition = { ...EMPTY_WAL, commits: wal.commits };
     this.#unpublishedPages.clear();
     this.blockedSinceMs = null;
+    return true;
+  }
+
+  /** Returns true while the pages are read from a slow disk. They are published afterwards. */
+  #mustLoad(numbers: ReadonlySet<number>): boolean {
+    if (this.#loadState !== "idle") return this.#loadState === "loading";
+    const loading = this.#files.preload([...numbers]);
+    if (loading === null) return false;
+    this.#loadState = "loading";
+    void loading.then(() => {
+      this.#loadState = "loaded";
+      this.publish();
+      this.#loadState = "idle";
+    });
     return true;
   }
 

@@ -25,7 +25,7 @@ import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { bytesTakenBy } from "./disk_space.ts";
 import { changeExceedsDisks, OVERDRAWN } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
-import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
+import { EMPTY_WAL, type WalPage, WalReader } from "./wal_reader.ts";
 
 const RETRY_MS = 10;
 const BUSY_RETRIES = 500;
@@ -219,8 +219,7 @@ export class Committer {
       repeat: (command) => this.#propose(command),
     });
     let part = 0;
-    this.#parts.machine.isReplicatingWal = true;
-    const pageCount = await this.#wal.read(this.#committedPosition, target, (pages) => {
+    const encodeSlice = (pages: readonly WalPage[]): Promise<void> | undefined => {
       const oldPages = this.#files.borrow(pages.map(({ number }) => number));
       // A slice is smaller than a part, so it completes at most one.
       let command: Uint8Array | null = null;
@@ -232,6 +231,11 @@ export class Committer {
       if (command === null) return undefined;
       this.#discardAbandonedReads();
       return window.add(command);
+    };
+    this.#parts.machine.isReplicatingWal = true;
+    const pageCount = await this.#wal.read(this.#committedPosition, target, (pages) => {
+      const loading = this.#files.preload(pages.map(({ number }) => number));
+      return loading === null ? encodeSlice(pages) : loading.then(() => encodeSlice(pages));
     });
     if (part > 0) await window.drain();
     if (this.needsWalSync) {

@@ -137,6 +137,7 @@ export class WalReader {
     const files = this.#files;
     for (let first = pageCount + 1; first <= files.state.pageCount; first += SLICE_PAGES) {
       const numbers = sliceFrom(first, files.state.pageCount);
+      await files.preload(numbers);
       files.borrow(numbers);
       for (const number of numbers) this.#verifyLastFrame(number);
       if (numbers.length === SLICE_PAGES) await nextTurn(files.context.clock);

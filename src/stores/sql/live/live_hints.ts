@@ -19,6 +19,8 @@ export const KEY_MEMORY_BYTES = 64;
 const QUERIES_PER_KEY_MAX = 200;
 /** A change is left to the sweep if it has more pages, or if the unread changes would have more. */
 const PAGES_MAX = { change: 512, unread: 2_048 };
+/** The time for reading the overflow pages of one change. On a slow disk, it could be seconds. */
+const READ_MS_MAX = 100;
 
 export type ChangeSource = Pick<
   PageMachine,
@@ -113,9 +115,22 @@ export class LiveHints {
     const pagesMax = Math.min(PAGES_MAX.change, PAGES_MAX.unread - this.#unreadPageCount);
     if (pageCount === 0 || pageCount > pagesMax) return;
     const { databaseVersion: version, files } = this.#machine;
-    const keys = changedKeys(pages, (number) => readIfPossible(files, number));
+    const keys = changedKeys(pages, createTimedReader(files));
     this.#unreadChanges.push({ version, pageCount, keys });
     this.#unreadPageCount += pageCount;
+  };
+}
+
+/** Returns a function that reads pages. After `READ_MS_MAX` of reading, it returns zeros. */
+function createTimedReader(files: PageFiles): (number: number) => Uint8Array {
+  const { clock } = files.context;
+  let spentMs = 0;
+  return (number) => {
+    if (spentMs >= READ_MS_MAX) return new Uint8Array(PAGE_BYTES);
+    const startMs = clock.nowMs();
+    const page = readIfPossible(files, number);
+    spentMs += clock.nowMs() - startMs;
+    return page;
   };
 }
 

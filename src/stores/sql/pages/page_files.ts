@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../../base/limits.ts";
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
@@ -29,6 +30,7 @@ import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
+import { PageLoader } from "./page_loader.ts";
 import { PageReader } from "./page_reader.ts";
 import { endOfRun, inSlices, SLICE_PAGES, sliceFrom } from "./page_slices.ts";
 import { copyState, decodeRecord, encodeRecord, newState, type PageState } from "./page_state.ts";
@@ -59,6 +61,7 @@ export class PageFiles {
     readonly damageAlarm?: DamageAlarm | undefined;
     /** Makes the node test its disk, and report a shortage until a new file can be written. */
     checkSpace?(): void;
+    readonly electionTimeoutMs?: number | undefined;
   };
   readonly journal: PageJournal;
   readonly syncs: FileSyncs;
@@ -69,6 +72,7 @@ export class PageFiles {
   recordBytes = 0;
   readonly #databaseFile: File;
   readonly #reader: PageReader;
+  readonly #loader: PageLoader;
   readonly #assertions: PageAssertions;
   /** The states of the snapshots in progress. */
   readonly #snapshotStates = new Set<PageState>();
@@ -92,6 +96,12 @@ export class PageFiles {
     this.syncs = new FileSyncs(database, journal.file, (error) => this.#reportFailedSync(error));
     this.journal = new PageJournal(this.syncs.journal, journal.bytes, assertions);
     this.#reader = new PageReader(database, this.journal, this.verifyPageChecksum.bind(this));
+    this.#loader = new PageLoader({
+      clock: context.clock,
+      database,
+      journal: journal.file,
+      timeoutMs: this.context.electionTimeoutMs ?? ELECTION_TIMEOUT_MS_DEFAULT,
+    });
     this.flushLag = new FlushLag(context.clock);
     this.#assertions = assertions;
   }
@@ -197,6 +207,14 @@ export class PageFiles {
     return this.#reader.borrow(numbers, state);
   }
 
+  /**
+   * Keeps the following reads of these pages from waiting for a slow disk. Returns null if there is
+   * nothing to wait for. The promise never rejects.
+   */
+  preload(numbers: readonly number[], state: PageState = this.state): Promise<void> | null {
+    return this.#loader.load(numbers, state);
+  }
+
   readJournal(number: number, page: JournalPage): Uint8Array {
     const bytes = this.journal.read(page);
     if (bytes !== page.content) this.verifyPageChecksum(number, bytes, page.checksum);
@@ -211,6 +229,8 @@ export class PageFiles {
   async #verifyAllPages(): Promise<void> {
     const onIntact = this.context.damageAlarm?.beginCheck();
     for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
+      await this.preload(sliceFrom(first, this.state.pageCount));
+      if (this.#isClosed) return;
       const { pageCount, dirtyPages } = this.state;
       const numbers = sliceFrom(first, pageCount);
       // SQLite may have read a damaged page of the database file before the journal failed.
@@ -360,6 +380,7 @@ export class PageFiles {
     const isOnlyInFile = (number: number): boolean =>
       number <= view.pageCount && !view.dirtyPages.has(number);
     for (const slice of inSlices(numbers.filter(isOnlyInFile))) {
+      await this.preload(slice, view);
       if (!this.#snapshotStates.has(view)) return;
       const pages = this.borrow(slice, view)
         .map((content, at) => ({ checksum: view.checksums[slice[at]!]!, content }));
@@ -390,6 +411,7 @@ export class PageFiles {
     const isLarge = state.dirtyPages.size * PAGE_BYTES >= 2 * database.syncBytes;
     const target = isLarge ? database : database.file;
     for (const numbers of inSlices(state.dirtyPages.keys())) {
+      await this.preload(numbers, state);
       const pages = this.borrow(numbers, state);
       for (let start = 0; start < numbers.length;) {
         const end = endOfRun(numbers, start);

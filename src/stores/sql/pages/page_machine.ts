@@ -166,6 +166,13 @@ export class PageMachine implements PersistentStateMachine {
     return APPLIED;
   }
 
+  /** Loads the pages that `apply` will patch. Returns null if there is nothing to wait for. */
+  preload(command: Uint8Array): Promise<void> | null {
+    const files = this.#files;
+    if (files === null || decodePartHeader(command)?.version !== files.state.version) return null;
+    return files.preload(patchesOf(command).map(({ number }) => number));
+  }
+
   refusal(command: Uint8Array): string | null {
     return decodePartHeader(command) === null ? "This cluster accepts only SQL" : null;
   }

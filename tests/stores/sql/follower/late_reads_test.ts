@@ -57,6 +57,17 @@ async function lagging({ leaderMs = 60_000, errors = [] as RaftError[] } = {}) {
   return { host, machine, standIn, forwarded, read, stagePart };
 }
 
+describe("a follower with a cold page cache", () => {
+  it("loads the pages that it publishes without blocking, and then serves reads", async () => {
+    const { host, machine, read } = await lagging();
+    assert.equal(await host.run(read()), "follower");
+    host.patch(machine, Array.from({ length: 200 }, (_, at) => 10 + at));
+    await host.makeCold(machine, 10);
+    assert.equal(await host.longestBlockMs(read()), 10);
+    assert.equal(await host.run(read()), "follower");
+  });
+});
+
 describe("a late read on a follower", () => {
   it("gets the follower's reply if the leader is slower, also if it arrives during the lag", async () => {
     const { host, read, forwarded } = await lagging();
