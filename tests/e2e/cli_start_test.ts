@@ -116,6 +116,7 @@ describe("raft start", () => {
     const settings = [
       "MIMALLOC_PURGE_DELAY=10000",
       "MIMALLOC_PURGE_HOLES=0",
+      "UV_THREADPOOL_SIZE=16",
       "BUN_JSC_gcMaxHeapSize=10485760",
       "BUN_JSC_thresholdForOptimizeAfterWarmUp=100",
     ];

@@ -1,5 +1,5 @@
 /**
- * Tunes Bun's allocator and JIT compiler for nodes and benchmarks.
+ * Tunes Bun's file threads, allocator and JIT compiler for nodes and benchmarks.
  *
  * Bun reads these settings from the environment before any JavaScript runs, so the process
  * re-executes itself with the variables set. cli.ts loads this module first, to avoid loading the
@@ -17,6 +17,9 @@ import { heapSettings, usesBuiltInStore, usesSqlStore } from "./heap_settings.ts
 
 /** A value set by the user takes precedence. */
 export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
+  // Bun has one file thread for each core, and at least two. A sync of the log must not wait for a
+  // thread behind slow reads, or behind the long syncs of other files.
+  ["UV_THREADPOOL_SIZE", "16"],
   // Keep freed memory for this many milliseconds. With the default of 100, a busy node reacquires
   // it after each garbage collection, at the cost of one page fault per 4 KiB.
   ["MIMALLOC_PURGE_DELAY", "10000"],
