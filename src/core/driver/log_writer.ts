@@ -3,7 +3,8 @@
  * produce an I/O error:
  *
  * - Stalled disk: fsyncs are in progress, but none completes. Without detection, a leader would
- *   send heartbeats forever and never commit another entry.
+ *   send heartbeats forever and never commit another entry. A leader waits longer during its own
+ *   bulk writes, because the next leader would repeat them, and delay its log in the same way.
  * - Full disk: the node reports this in its log output, in its status, and in the errors for
  *   rejected commands.
  * - Missing data directory: the files were removed while still open, so writes to them would not
@@ -55,9 +56,22 @@ const NO_PAYLOAD = new Uint8Array(0);
 /** A full file system can report this much free space, because it reserves some for metadata. */
 const UNUSABLE_BYTES_MAX = 16 * 1024 * 1024;
 
+/** After this many election timeouts without a completed fsync, the disk counts as stalled. */
+const STALL_TIMEOUTS = 2;
+/** During its own bulk writes, a leader resigns only after this many. */
+const BULK_STALL_TIMEOUTS = 10;
+
 type LogWriterOptions = Pick<
   DriverOptions,
-  "clock" | "electionTimeoutMs" | "logger" | "log" | "hardState" | "consensus" | "observer" | "node"
+  | "clock"
+  | "electionTimeoutMs"
+  | "logger"
+  | "log"
+  | "hardState"
+  | "consensus"
+  | "observer"
+  | "node"
+  | "gate"
 >;
 
 /** The components that are updated for every appended entry. */
@@ -96,7 +110,7 @@ export class LogWriter {
     this.#driver = driver;
     this.#parts = parts;
     this.#durableHardState = options.hardState.state;
-    this.#stallTimeoutMs = 2 * options.electionTimeoutMs;
+    this.#stallTimeoutMs = STALL_TIMEOUTS * options.electionTimeoutMs;
   }
 
   get isFull(): boolean {
@@ -304,12 +318,24 @@ export class LogWriter {
     // If the process was paused, the fsync may have completed without its callback having run yet.
     const wasPaused = nowMs - dueMs > stallMs / 2;
     if (wasPaused) this.#syncWaitStartMs = nowMs;
-    const stalledMs = this.#syncWaitStartMs + stallMs;
+    const stalledMs = this.#syncWaitStartMs + this.#allowedSyncMs;
     // Compare timestamps rather than durations. Rounding can leave a duration smaller than the
     // clock's resolution, and such a timer would fire at the same instant forever.
-    if (nowMs < stalledMs) return this.#armStallTimer(stalledMs - nowMs);
+    if (nowMs < stalledMs) return this.#armStallTimer(Math.min(stallMs, stalledMs - nowMs));
     this.#driver.push({ type: "storageStalled" });
     this.#armStallTimer(stallMs);
+  }
+
+  /**
+   * How long the pending fsync may take before the core is notified. A bulk write also counts if it
+   * has ended during the fsync or shortly before, because the disk may still be writing its pages.
+   */
+  get #allowedSyncMs(): number {
+    const { consensus, electionTimeoutMs, gate } = this.#options;
+    const bulkWriteAtMs = gate.store.database?.bulkWriteAtMs ?? -Infinity;
+    const followsBulkWrite = bulkWriteAtMs >= this.#syncWaitStartMs - electionTimeoutMs;
+    const mayWaitLonger = followsBulkWrite && consensus.isLeader;
+    return mayWaitLonger ? BULK_STALL_TIMEOUTS * electionTimeoutMs : this.#stallTimeoutMs;
   }
 
   /** Called when the log runs out of space or has space again. */

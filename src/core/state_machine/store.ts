@@ -61,6 +61,8 @@ export interface Store {
     readonly isReplicatingWal?: boolean;
     /** The size of a large change that is incomplete or not yet in the file. Otherwise 0. */
     readonly pendingChangeBytes?: number;
+    /** The latest time at which the store's own writes may have filled the disk's queue. */
+    readonly bulkWriteAtMs?: number;
     /** Reads what `command` needs from a slow disk. Returns null if there is nothing to wait for. */
     preload?(command: Uint8Array): Promise<void> | null;
     /** Returns the space that `releaseScratch` would free. It is negative if the file must grow. */

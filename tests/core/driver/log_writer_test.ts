@@ -14,6 +14,8 @@ const STALL_MS = 2_000;
 /** A log writer whose syncs stay pending until the test completes them. */
 class WriterWorld {
   readonly clock = new DriverClock();
+  readonly consensus = { isLeader: true };
+  readonly database = { bulkWriteAtMs: -Infinity };
   readonly #driver = new FakeDriver();
   readonly #syncs: ((error: Error | null) => void)[] = [];
   readonly writer = new LogWriter(
@@ -21,6 +23,8 @@ class WriterWorld {
       clock: this.clock,
       electionTimeoutMs: STALL_MS / 2,
       logger: silentLogger,
+      consensus: this.consensus,
+      gate: { store: { database: this.database } },
       log: { sync: (done: () => void) => this.#syncs.push(done) },
       hardState: { state: { currentTerm: 1, votedFor: 0 } },
     } as unknown as DriverOptions,
@@ -63,6 +67,26 @@ describe("LogWriter", () => {
     assert.equal(world.stalls, 1);
     await world.clock.pass(STALL_MS);
     assert.equal(world.stalls, 2);
+  });
+
+  it("allows a leader ten election timeouts if a bulk write has ended during the sync", async () => {
+    const world = new WriterWorld().started();
+    world.database.bulkWriteAtMs = world.clock.nowMs() + 1;
+    await world.clock.pass(STALL_MS);
+    assert.equal(world.writer.isStalled, true, "the health finding does not wait");
+    await world.clock.pass(4 * STALL_MS - 1);
+    assert.equal(world.stalls, 0);
+    await world.clock.pass(1);
+    assert.equal(world.stalls, 1);
+  });
+
+  it("stops waiting for a bulk write after the node has become a follower", async () => {
+    const world = new WriterWorld().started();
+    world.database.bulkWriteAtMs = world.clock.nowMs();
+    await world.clock.pass(STALL_MS);
+    world.consensus.isLeader = false;
+    await world.clock.pass(STALL_MS);
+    assert.equal(world.stalls, 1);
   });
 
   it("exposes whether it is stalled and how long each sync took", async () => {

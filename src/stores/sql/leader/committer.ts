@@ -214,9 +214,10 @@ export class Committer {
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
     const receipts = this.#parts.machine.areReceiptsOn ? this.#receipts.take() : null;
+    const { bulkWrites } = this.#files;
     const window = new PartWindow<Uint8Array>(this.#parts.host.clock, {
-      attempt: (command) => this.#proposeEarly(command),
-      repeat: (command) => this.#propose(command),
+      attempt: (command) => bulkWrites.track(this.#proposeEarly(command)),
+      repeat: (command) => bulkWrites.track(this.#propose(command)),
     });
     let part = 0;
     const encodeSlice = (pages: readonly WalPage[]): Promise<void> | undefined => {
@@ -240,7 +241,8 @@ export class Committer {
     if (part > 0) await window.drain();
     if (this.needsWalSync) {
       this.needsWalSync = false;
-      await this.#files.syncs.wal!.sync();
+      const sync = this.#files.syncs.wal!.sync();
+      await (part > 0 ? bulkWrites.track(sync) : sync);
     }
     this.#files.noteProposal();
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);

@@ -260,7 +260,7 @@ export class DatabaseImport {
     const endMs = clock.nowMs() + (files.state.stagedPages.size > 0 ? SPACE_WAIT_MS : 0);
     for (;; await sleep(clock, SPACE_RETRY_MS)) {
       try {
-        if (!wasApplied(await host.propose(command))) return INTERRUPTED;
+        if (!wasApplied(await files.bulkWrites.track(host.propose(command)))) return INTERRUPTED;
         if (isLast) this.#restartSqlite();
         return null;
       } catch (error) {

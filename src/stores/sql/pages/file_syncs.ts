@@ -43,6 +43,11 @@ export class SyncedFile {
     this.#onFailure = onFailure;
   }
 
+  /** Settles after the syncs that are pending now. It never rejects. */
+  get pendingSyncs(): Promise<unknown> {
+    return this.#queue;
+  }
+
   /** Writes consecutive pages, and starts a sync in the background if one is due. */
   write(pages: readonly Uint8Array[], position: number): void {
     this.file.write(pages, position);

@@ -25,6 +25,7 @@ import {
 } from "../../../core/storage/storage_errors.ts";
 import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { BulkWrites } from "./bulk_writes.ts";
 import { FileSyncs } from "./file_syncs.ts";
 import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
@@ -66,6 +67,7 @@ export class PageFiles {
   readonly journal: PageJournal;
   readonly syncs: FileSyncs;
   readonly flushLag: FlushLag;
+  readonly bulkWrites: BulkWrites;
   /** Must end every use of the files by SQLite. It is called before the damage is reported. */
   onFailedSync: () => void = () => {};
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
@@ -103,6 +105,7 @@ export class PageFiles {
       timeoutMs: this.context.electionTimeoutMs ?? ELECTION_TIMEOUT_MS_DEFAULT,
     });
     this.flushLag = new FlushLag(context.clock);
+    this.bulkWrites = new BulkWrites(context.clock);
     this.#assertions = assertions;
   }
 
@@ -283,7 +286,12 @@ export class PageFiles {
   }
 
   /** Writes the current state into the database file. Only one flush may run at a time. */
-  async flush(hooks: FlushHooks = {}): Promise<void> {
+  flush(hooks: FlushHooks = {}): Promise<void> {
+    const pages = this.state.dirtyPages.size;
+    return this.bulkWrites.trackFlush(this.#saveAndOverwrite(hooks), pages);
+  }
+
+  async #saveAndOverwrite(hooks: FlushHooks): Promise<void> {
     this.#assertions.throwIfFailed();
     this.syncs.throwIfDamaged();
     this.#assertions.assert(this.#flushingState === null, "two flushes run at the same time");

@@ -90,6 +90,11 @@ export class PageMachine implements PersistentStateMachine {
     return files.flushLag.isBehind(files.state.dirtyPages.size);
   }
 
+  /** The latest time at which this node was writing in bulk. */
+  get bulkWriteAtMs(): number {
+    return this.#files?.bulkWrites.lastAtMs ?? -Infinity;
+  }
+
   /** The time at which the latest large change was applied. */
   get largeChangeAtMs(): number {
     return this.#files?.flushLag.largeChangeAtMs ?? -Infinity;
@@ -156,6 +161,7 @@ export class PageMachine implements PersistentStateMachine {
     state.stagedId = header.changeId;
     state.stagedParts = header.part + 1;
     if (header.pageCount === 0) return APPLIED;
+    if (header.part > 0) files.bulkWrites.hasUnflushedParts = true;
     files.flushLag.changed(state.version + 1, state.stagedPages.size);
     this.#publishStagedPages(header.pageCount);
     const receipts = receiptsOf(command);
