@@ -13,6 +13,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { FRAME_BYTES } from "../pages/wal_format.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import { logStatement } from "./activity.ts";
+import { hasBulkTransaction } from "./bulk_transaction.ts";
 import type { Committer } from "./committer.ts";
 import {
   AWAITS_SNAPSHOT,
@@ -181,7 +182,10 @@ export class Watchdog {
     if (this.#committer === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
     if (worker.tasks[0]!.isCheckpoint) return database.syncInBackground();
     this.#committer.needsWalSync = true;
-    wal?.syncInBackground();
+    if (wal === null) return;
+    wal.syncInBackground();
+    const isBulk = hasBulkTransaction(this.#files.syncs, this.#committer.latestPosition);
+    if (isBulk) this.#files.bulkWrites.track(wal.pendingSyncs);
   }
 
   #syncChangedWal(nowMs: number): void {
