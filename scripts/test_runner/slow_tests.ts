@@ -74,6 +74,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/simulation/restore_sql_with_keys_test.ts",
   "tests/stores/sql/simulation/restore_with_ticket_test.ts",
   "tests/server/sql/subscribe_sql_test.ts",
+  "tests/stores/sql/slow_disk_test.ts",
   "tests/stores/sql/live/live_hints_test.ts",
   "tests/stores/sql/live/live_sql_test.ts",
   "tests/stores/sql/simulation/simulate_live_sql_test.ts",
