@@ -7,6 +7,7 @@ import {
   applyEngineSettings,
   restoreJitThresholds,
 } from "./src/base/runtime/shared/process/engine_settings.ts";
+import { exitOnSignalsIfFirstProcess } from "./src/base/runtime/shared/process/first_process.ts";
 import { sourceVersion } from "./src/base/runtime/shared/process/source_version.ts";
 import { startTrimmedBinary } from "./src/base/runtime/shared/modules/trimmed_binary.ts";
 import { exitOnUncaughtErrors } from "./src/base/runtime/shared/process/uncaught_errors.ts";
@@ -28,6 +29,7 @@ async function runCommandLine(): Promise<void> {
   applyEngineSettings();
   restoreJitThresholds();
   exitOnUncaughtErrors();
+  exitOnSignalsIfFirstProcess();
 
   const { main } = await import("./src/tools/cli/main.ts");
   const { SystemProcess } = await import("./src/base/runtime/shared/system_process.ts");
