@@ -10,7 +10,7 @@ Drains each node, restarts it over SSH, and waits until it has caught up and vot
 It restarts a node only while all other nodes are in service, and stops at the first failure.
 
   ID[=HOST]  a node id, and its SSH destination (default: the host of its member address)
-  --timeout  how long each step may wait for the cluster, such as 90s, 30m or 2h (default: 30m)
+  --timeout  the time limit of each step, including the command, such as 90s or 2h (default: 30m)
   --command  what to run on each host (default: sudo systemctl restart raft)
 
 The script runs raft, so set RAFT_ENDPOINTS to the addresses of all nodes. With TLS, set
@@ -39,6 +39,7 @@ on_failure() { # MESSAGE FIX
 
 report_failure() {
   [ $? -ne 0 ] || return 0
+  [ -z "$ssh_pid" ] || kill "$ssh_pid" 2>/dev/null || :
   printf 'rolling.sh: %s\n  fix:  %s\n' "$failure" "$fix" >&2
   [ -z "$remaining" ] ||
     printf '        then run the script again for these nodes: %s\n' "$remaining" >&2
@@ -113,6 +114,24 @@ wait_for_nodes() { # before|after
   done
 }
 
+# Runs the restart command with a time limit. macOS has no timeout command.
+run_restart_command() {
+  ssh -n "$host" "$restart_command" &
+  ssh_pid=$!
+  waited_seconds=0
+  while kill -0 "$ssh_pid" 2>/dev/null; do
+    if [ "$waited_seconds" -ge "$timeout_seconds" ]; then
+      echo "rolling.sh: The command has not ended within $timeout, and may still run on $host" >&2
+      return 4
+    fi
+    sleep 1
+    waited_seconds=$((waited_seconds + 1))
+  done
+  ended_pid=$ssh_pid
+  ssh_pid=
+  wait "$ended_pid"
+}
+
 restart_node() {
   on_failure "Node $id was not restarted, because not all nodes are in service" \
     'follow the advice of raft health'
@@ -134,13 +153,15 @@ restart_node() {
   on_failure "$not_back" "$check"
   if $needs_drain; then fix="$check; the node has no vote until you run raft undrain $id"; fi
   echo "restarting node $id on $host"
-  ssh -n "$host" "$restart_command"
+  run_restart_command
   if $needs_drain; then raft undrain "$id" --quiet --timeout "$timeout"; fi
   on_failure "$not_back" "$check"
   vote=$(member_column "$id" 3)
   if [ "$vote" = no ]; then state=caught-up; else state=voter; fi
+  # Nothing has waited for a standby yet. Unlike raft wait, this prints why it is not back.
+  $needs_drain || wait_for_nodes after
   raft wait member "$id" "$state" --quiet --timeout "$timeout"
-  # raft wait member also succeeds for a node that has stopped again.
+  # raft wait member also succeeds for a voter that has stopped again.
   wait_for_nodes after
 }
 
@@ -165,6 +186,7 @@ for node in "$@"; do
 done
 
 remaining=$*
+ssh_pid=
 on_failure 'Interrupted before the first restart' 'no repair is needed'
 trap report_failure EXIT
 trap 'exit 129' HUP

@@ -90,6 +90,23 @@ describe("ops/rolling.sh", () => {
     assert.deepEqual(runWithFinding("stuck", ["2"], [1, 2, 3], [1, 3]), [0, "b"]);
   });
 
+  it("ends a restart command that exceeds the timeout", { skip: needsTool("sh") }, () => {
+    using folder = temporaryFolder();
+    const standIns = {
+      raft: `case $1 in health) echo '{"findings":[]}' ;; member) echo 1 a:1 yes ;; esac`,
+      ssh: '[ "$3" = true ] || exec sleep 600',
+    };
+    for (const [name, script] of Object.entries(standIns)) {
+      writeFileSync(`${folder.path}/${name}`, `#!/bin/sh\n${script}`, { mode: 0o755 });
+    }
+    const env = { ...process.env, PATH: `${folder.path}:${process.env["PATH"]}` };
+    // This call returns only after ssh has closed its output.
+    const options = { env, encoding: "utf8", timeout: 30_000 } as const;
+    const ran = spawnSync("sh", ["ops/rolling.sh", "--timeout", "1s", "1"], options);
+    assert.deepEqual([ran.error, ran.status], [undefined, 4]);
+    assert.match(ran.stderr, /raft undrain 1/);
+  });
+
   it("restarts no second node after a failure, also in a new run", options, () => {
     return withCluster(async (run) => {
       const before = await processOf(run, 2);

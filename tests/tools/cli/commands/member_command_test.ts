@@ -386,6 +386,12 @@ describe("raft wait member", () => {
     }
   });
 
+  it("does not count a stopped member of an idle cluster as caught up", async () => {
+    const cluster = clusterWith({ matchIndex: 100, voter: true, reachable: false });
+    assert.equal((await runVirtualLine("wait member 3 caught-up -t 1s", { cluster })).exit, 4);
+    assert.equal((await runVirtualLine("wait member 3 voter -t 1s", { cluster })).exit, 0);
+  });
+
   it("waits until the member itself reports that it has applied the log", async () => {
     const cluster = clusterWith({ matchIndex: 100, voter: true });
     const { address } = cluster.membership.members.find(({ id }) => id === 3)!;

@@ -244,8 +244,10 @@ function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedStat
   if (state === "gone") return member === undefined ? null : `node ${id} is still a member`;
   if (member === undefined) return `node ${id} is not a member`;
   if (rolledBack?.includes(id)) return `node ${id} has lost log entries: run raft health`;
-  // With a witness, a drained member keeps its vote, so a vote does not show that it is running.
-  if (witness !== undefined && !member.reachable) {
+  // In an idle cluster, a stopped member still has all entries. With a witness, a drained member
+  // keeps its vote, so a vote does not show that it is running either.
+  const mustBeConnected = state === "caught-up" || witness !== undefined;
+  if (mustBeConnected && !member.reachable) {
     return `node ${id} is not connected to the leader`;
   }
   if (witness?.standsInFor.includes(id)) {
@@ -287,8 +289,8 @@ export const waitMember = declareCommand({
   name: "wait member",
   isConfirmationOnly: true,
   summary: "Wait for a member to catch up, vote, or be removed",
-  description:
-    "caught-up: the member has stored and applied all committed entries. voter: the member " +
+  description: "caught-up: the member is connected to the leader, and has stored and applied all " +
+    "committed entries. voter: the member " +
     "is a voter and, if it is running, has applied its log. gone: the node is no longer a " +
     "member. In a cluster with a witness, a voter must also be connected and up to date. " +
     "Exits with code 4 if --timeout expires first.",
