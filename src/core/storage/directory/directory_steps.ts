@@ -41,9 +41,10 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   } catch (error) {
     if (!(error instanceof LockedError)) throw error;
     const holder = error.holderPid === null ? "another process" : `process ${error.holderPid}`;
+    const target = error.holderPid === null ? "the container or node that uses it" : holder;
     const fix = error.isOwn
       ? SECOND_START_FIX
-      : [`stop ${holder}, or specify another data directory`];
+      : [`stop ${target}, or specify another data directory`];
     throw new BadDataError(`Cannot use "${path}": it is locked by ${holder}`, fix, {
       cause: error,
     });

@@ -288,7 +288,7 @@ class LockAttempt {
     try {
       const record = this.#readLockRecord(generation);
       if (record?.released || !this.#isHeld(path, record)) return null;
-      return new LockedError(this.#path, record?.pid ?? null, {
+      return new LockedError(this.#path, this.#visiblePid(record), {
         isOwn: this.#isHeldByThisProcess(path),
       });
     } catch (error) {
@@ -296,6 +296,12 @@ class LockAttempt {
       if (systemErrorCode(error) === "ENOENT") return null;
       throw fileError({ verb: "read", path, error });
     }
+  }
+
+  /** Returns null for a process of another container or host, whose pid means something else here. */
+  #visiblePid(record: LockRecord | null): number | null {
+    const { bootId, pidNamespace } = this.#contender.identity;
+    return record?.bootId === bootId && record.pidNamespace === pidNamespace ? record.pid : null;
   }
 
   #isHeld(path: string, record: LockRecord | null): boolean {

@@ -300,6 +300,20 @@ test("lock trusts the kernel lock over the recorded pid", async () => {
   });
 });
 
+test("lock names no pid of another container or host", async () => {
+  await withLockPath(async (_files, path) => {
+    const kernelLock: KernelLock = { hold: () => () => {}, isHeld: () => true };
+    const cases = [[{}, 1], [{ pidNamespace: "pid:[1]" }, null], [
+      { bootId: "other" },
+      null,
+    ]] as const;
+    for (const [origin, holderPid] of cases) {
+      await writeFile(`${path}.3`, record({ pid: 1, kernelLock: true, ...origin }));
+      await assert.rejects(acquireFileLock(path, kernelLock), { code: "locked", holderPid });
+    }
+  });
+});
+
 test("lock does without a kernel lock that is not visible through a second link", async () => {
   await withLockPath(async (_files, path) => {
     // As on a FUSE mount, each name of a file has its own lock.
