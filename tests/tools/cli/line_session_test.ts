@@ -135,6 +135,8 @@ describe("LineSession", () => {
     const { exit, errors } = await runLine("incr k", { cluster });
     assert.equal(exit, 4);
     assert.match(errors, /Cannot increment "k"/);
+    // Without --json, a terminal hides a final newline.
+    assert.match(errors, /raft get k --json/);
   });
 
   it("rejects two conditions without sending a request", async () => {

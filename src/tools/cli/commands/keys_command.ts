@@ -253,7 +253,7 @@ function throwIncrementError(error: unknown, key: Uint8Array): never {
   if (!(error instanceof InvalidRequestError)) throw error;
   throw new CommandFailure(`Cannot increment "${printable(key)}": ${error.message}`, {
     exit: ExitCode.condition,
-    fix: [`check the current value: raft get ${shellWord(key)}`],
+    fix: [`check the value for spaces or a final newline: raft get ${shellWord(key)} --json`],
     cause: error,
   });
 }
