@@ -119,6 +119,8 @@ export function applyEngineSettings(): void {
   if (hasInvalidUtf8()) return;
   // It would also close a pipe such as `--backup-key <(COMMAND)`.
   if (namesInheritedFile()) return;
+  // The command after `--`, as in `raft lock start -- CMD`, inherits the other descriptors too.
+  if (process.argv.includes("--")) return;
   // Suppress Bun's warning that execve is experimental.
   const ignore = (): void => {};
   process.on("warning", ignore);
