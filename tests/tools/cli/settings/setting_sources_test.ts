@@ -334,6 +334,33 @@ describe("a setting as a flag, a variable and a key of the configuration file", 
   });
 });
 
+describe("raft start with the variables of the container image", () => {
+  async function logOf(input: Input): Promise<string> {
+    return `${(await runStart(["--id=1", "--log-format=json"], input)).seen.at(-1)}`;
+  }
+
+  it("warns with both values if a variable overrides the file", async () => {
+    const cases = [
+      ["RAFT_DATA", "data", "/absent/image", "/absent/volume"],
+      ["RAFT_LISTEN", "listen", "127.0.0.1:7001", "127.0.0.1:7002"],
+    ] as const;
+    for (const [variable, key, used, ignored] of cases) {
+      const input = { words: [], environment: { [variable]: used }, file: { [key]: ignored } };
+      const fields = `"event":"config_overridden","used":"${used}","ignored":"${ignored}"`;
+      assert.match(await logOf(input), RegExp(fields));
+      const withoutConflict = [
+        { file: {} },
+        { file: { [key]: used } },
+        { environment: { [variable]: "" } },
+        { words: [`--${key}=${used}`] },
+      ];
+      for (const change of withoutConflict) {
+        assert.doesNotMatch(await logOf({ ...input, ...change }), /config_overridden/);
+      }
+    }
+  });
+});
+
 describe("raft start on SIGHUP", () => {
   it("keeps the log level of a flag or a variable if the file sets none", async () => {
     const inputs = [{ words: ["--log-level=debug"] }, {

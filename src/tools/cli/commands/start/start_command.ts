@@ -68,6 +68,22 @@ function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | nu
   }
 }
 
+/** The container image sets the variables of these settings, so a user may not know of them. */
+const SET_BY_IMAGE: readonly string[] = ["data", "listen"];
+
+function warnOfOverriddenFile(context: CommandContext, logger: LogtapeLogger): void {
+  for (const { field, raw: used, source } of context.resolvedWith(startSettings)) {
+    if (source !== "environment" || !SET_BY_IMAGE.includes(field.fileKey)) continue;
+    const ignored = context.configurationFile?.values[field.fileKey];
+    if (ignored === undefined || ignored === used) continue;
+    logger.warn(
+      `${field.environment} overrides "${field.fileKey}" in the configuration file. To use the ` +
+        "file's value, set the variable to an empty string",
+      { event: "config_overridden", used: String(used), ignored: String(ignored) },
+    );
+  }
+}
+
 async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): Promise<void> {
   const { host, configurationFile } = context;
   if (configurationFile === null) {
@@ -204,6 +220,7 @@ export const start = declareCommand({
     hasFixedId(values);
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
+    warnOfOverriddenFile(context, logger);
     // Check all permissions first, because reading would report only the first inaccessible file.
     await checkFileAccess((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
