@@ -20,6 +20,10 @@ export type SignalName =
   | "SIGSTOP"
   | "SIGCONT";
 
+export interface SignalOptions {
+  readonly evenIfIgnored?: boolean;
+}
+
 export interface OutputStream {
   readonly isTerminal: boolean;
   /** The terminal width, or 80 if it is unknown. */
@@ -79,7 +83,7 @@ export interface GroupOptions {
 
 /**
  * A running command and its descendants, except those that start their own session. The group
- * inherits standard output and standard error.
+ * inherits standard output, standard error, and what inheritance.ts lists.
  */
 export interface ProcessGroup {
   /**
@@ -265,8 +269,11 @@ export interface HostProcess {
   exitAfterFlush(): void;
   /** Sends an sd_notify(3) state such as `READY=1`, if systemd expects it. Never rejects. */
   notifyServiceManager(state: string): Promise<void>;
-  /** Replaces the default action. Returns a function that removes the handler. */
-  onSignal(signal: SignalName, callback: () => void): () => void;
+  /**
+   * Replaces the default action. If the process was started with SIGHUP ignored, as by `nohup`, that
+   * signal stays ignored, unless `evenIfIgnored` is set. Returns a function that removes the handler.
+   */
+  onSignal(signal: SignalName, callback: () => void, options?: SignalOptions): () => void;
   /**
    * Calls `callback` when the reader of standard output exits, on platforms that can detect this
    * without a write. Returns a function that removes the callback.

@@ -74,7 +74,8 @@ describe("A file that is in use", () => {
 describe("A command on Windows", () => {
   it("cannot be a batch file", async () => {
     const options = { command: ["job.CMD"], environment: {}, input: new Uint8Array() };
-    const { ended } = on("win32", () => startSystemGroup(options));
+    const inheritance = { ignoresHangup: false, descriptors: [] };
+    const { ended } = on("win32", () => startSystemGroup(options, inheritance));
     await assert.rejects(ended, { code: "EINVAL", message: /cmd \/c job\.CMD/ });
   });
 

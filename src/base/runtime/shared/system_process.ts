@@ -26,6 +26,7 @@ import type {
   ProcessGroup,
   ProcessUsage,
   SignalName,
+  SignalOptions,
   SpawnOptions,
   UserFiles,
   UserModuleOptions,
@@ -35,6 +36,7 @@ import { isCompiledBinary } from "./process/engine_settings.ts";
 import { exactArguments, exactEnvironment } from "./process/exact_arguments.ts";
 import { isAtTerminal, signalGroup, startSystemGroup } from "./process/system_group.ts";
 import { openParentPipe, startSystemHelper } from "./process/helper_process.ts";
+import { type Inheritance, takeInheritance } from "./process/inheritance.ts";
 import { fileError } from "./system_error.ts";
 import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./terminal/system_streams.ts";
@@ -51,6 +53,7 @@ function selfLaunchCommand(): string[] {
 const OUTPUT_CHECK_MS = 50;
 
 export class SystemProcess implements HostProcess {
+  readonly #inheritance: Inheritance = takeInheritance();
   readonly standardInput: InputStream = new SystemInput();
   readonly #stdout = new SystemOutput(1);
   readonly #stderr = new SystemOutput(2);
@@ -105,7 +108,9 @@ export class SystemProcess implements HostProcess {
     }, OUTPUT_CHECK_MS).unref();
   }
 
-  onSignal(signal: SignalName, callback: () => void): () => void {
+  onSignal(signal: SignalName, callback: () => void, options: SignalOptions = {}): () => void {
+    const isIgnored = signal === "SIGHUP" && this.#inheritance.ignoresHangup;
+    if (isIgnored && !options.evenIfIgnored) return () => {};
     process.on(signal, callback);
     return () => process.off(signal, callback);
   }
@@ -132,7 +137,7 @@ export class SystemProcess implements HostProcess {
   }
 
   startGroup(options: GroupOptions): ProcessGroup {
-    return startSystemGroup(options);
+    return startSystemGroup(options, this.#inheritance);
   }
 
   killGroup(id: string): void {
@@ -140,11 +145,11 @@ export class SystemProcess implements HostProcess {
   }
 
   startHelper(args: readonly string[]): HelperProcess {
-    return startSystemHelper(this.selfCommand, args);
+    return startSystemHelper(this.selfCommand, args, this.#inheritance);
   }
 
   parentPipe(): HelperPipe {
-    return openParentPipe();
+    return openParentPipe(this.#inheritance);
   }
 
   uptimeMs(): number {

@@ -6,24 +6,36 @@
  *
  * @module
  */
+import type { StdioOptions } from "node:child_process";
 import type { Duplex } from "node:stream";
 import process from "node:process";
 import { plainBytes } from "../../../bytes.ts";
 import { childProcess, fs } from "../../lazy_builtins.ts";
 import type { HelperPipe, HelperProcess } from "../../process.ts";
 import { isCompiledBinary } from "./engine_settings.ts";
+import { extraStdio, type Inheritance, INHERITANCE_VARIABLE } from "./inheritance.ts";
 import { isAtTerminal } from "./system_group.ts";
 import { environmentWithUptime } from "./uptime_clock.ts";
 
-/** File descriptors in the helper process. */
-const FROM_HELPER = 3;
-const TO_HELPER = 4;
+const FIRST_EXTRA_DESCRIPTOR = 3;
+
+/** Returns the descriptors of the pipes in the helper: the first two that it does not inherit. */
+function pipeDescriptors({ descriptors }: Inheritance): { fromHelper: number; toHelper: number } {
+  const firstFree = (from: number): number =>
+    descriptors.includes(from) ? firstFree(from + 1) : from;
+  const fromHelper = firstFree(FIRST_EXTRA_DESCRIPTOR);
+  return { fromHelper, toHelper: firstFree(fromHelper + 1) };
+}
 
 /** Starts a helper process, with a pipe to it in each direction. */
 export function startSystemHelper(
   [program = "", ...firstArgs]: readonly string[],
   args: readonly string[],
+  inheritance: Inheritance,
 ): HelperProcess {
+  const { fromHelper, toHelper } = pipeDescriptors(inheritance);
+  const stdio: StdioOptions = ["inherit", "inherit", "inherit", ...extraStdio(inheritance)];
+  stdio[fromHelper] = stdio[toHelper] = "pipe";
   // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
   // helper a different process name, so `killall raft` does not kill it.
   const isOnLinux = isCompiledBinary() && process.platform === "linux";
@@ -33,12 +45,15 @@ export function startSystemHelper(
     {
       // In interactive use, the command that the helper runs needs the terminal.
       detached: !isAtTerminal(),
-      env: environmentWithUptime(),
-      stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
+      env: {
+        ...environmentWithUptime() ?? process.env,
+        [INHERITANCE_VARIABLE]: JSON.stringify(inheritance),
+      },
+      stdio,
     },
   );
-  const inbound = child.stdio[FROM_HELPER] as Duplex;
-  const outbound = child.stdio[TO_HELPER] as Duplex;
+  const inbound = child.stdio[fromHelper] as Duplex;
+  const outbound = child.stdio[toHelper] as Duplex;
   // The helper may have exited.
   for (const stream of [inbound, outbound]) stream.on("error", () => {});
   return {
@@ -56,17 +71,18 @@ export function startSystemHelper(
 }
 
 /** Opens the pipe from a helper process to the parent that started it. */
-export function openParentPipe(): HelperPipe {
+export function openParentPipe(inheritance: Inheritance): HelperPipe {
+  const { fromHelper, toHelper } = pipeDescriptors(inheritance);
   return {
     write(text): void {
       try {
-        fs.writeSync(FROM_HELPER, text);
+        fs.writeSync(fromHelper, text);
       } catch {
         // The parent process has exited.
       }
     },
-    chunks: () => readChunks(fs.createReadStream("", { fd: TO_HELPER, autoClose: false })),
-    close: () => [FROM_HELPER, TO_HELPER].forEach((file) => fs.closeSync(file)),
+    chunks: () => readChunks(fs.createReadStream("", { fd: toHelper, autoClose: false })),
+    close: () => [fromHelper, toHelper].forEach((file) => fs.closeSync(file)),
   };
 }
 

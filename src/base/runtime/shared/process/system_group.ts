@@ -20,6 +20,7 @@ import { childProcess, fs, os } from "../../lazy_builtins.ts";
 import { isWindows } from "../../platform.ts";
 import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../../process.ts";
 import { fileError, systemErrorCode } from "../system_error.ts";
+import { extraStdio, type Inheritance, withInheritedHangup } from "./inheritance.ts";
 import { rejectBatchFile, windowsGroup, withBatchFileAdvice } from "./windows_group.ts";
 
 /** The environment variable that marks an interactive child and its descendants. */
@@ -139,8 +140,9 @@ function startError(program: string, error: unknown): Error {
 }
 
 /** Starts a command so that it can be signaled together with all processes that it starts. */
-export function startSystemGroup(options: GroupOptions): ProcessGroup {
-  const { command: [program = "", ...args], environment, input } = options;
+export function startSystemGroup(options: GroupOptions, inheritance: Inheritance): ProcessGroup {
+  const { command, environment, input } = options;
+  const [program = "", ...args] = withInheritedHangup(command, inheritance);
   const isAttached = input === "inherit" && isAtTerminal();
   const value = `${process.pid}-${Math.floor(performance.timeOrigin + performance.now())}`;
   let child: ChildProcess;
@@ -151,12 +153,17 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
       detached: !isAttached && !isWindows(),
       windowsHide: isWindows() && !isAtTerminal(),
       env: { ...process.env, ...environment, ...(isAttached ? { [MARK]: value } : {}) },
-      stdio: [input === "inherit" ? "inherit" : "pipe", "inherit", "inherit"],
+      stdio: [
+        input === "inherit" ? "inherit" : "pipe",
+        "inherit",
+        "inherit",
+        ...extraStdio(inheritance),
+      ],
     });
   } catch (error) {
     // Run a script that has no `#!` line with /bin/sh, as shells do.
     if (systemErrorCode(error) === "ENOEXEC" && program.includes("/")) {
-      return startSystemGroup({ ...options, command: ["/bin/sh", program, ...args] });
+      return startSystemGroup({ ...options, command: ["/bin/sh", program, ...args] }, inheritance);
     }
     const ended = Promise.reject(startError(program, error));
     return { id: "", ended, isAlive: () => false, signal: () => {}, otherUserProcesses: () => [] };
@@ -183,7 +190,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
       const others = members === null ? [] : withDescendants(members, readProcesses());
       // Some systems hide the processes of other users.
       const isHidden = isLive && !others.some(({ pid }) => pid === child.pid);
-      return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
+      return [...(isHidden ? [{ pid: child.pid!, name: command[0]! }] : []), ...others]
         .filter(({ pid }) => sendSignal(pid, 0) === "refused");
     },
   };

@@ -46,6 +46,8 @@ export const lock = declareCommand({
     "SIGTERM, and is killed before another client can acquire the lock. CMD is also stopped if " +
     "this process is killed. raft cannot stop a process of another user, so run sudo raft lock " +
     "NAME -- CMD instead of raft lock NAME -- sudo CMD.\n\n" +
+    "Under nohup, CMD ignores a hangup, unless raft runs on Node. CMD inherits the descriptors " +
+    "that its arguments name, as <(…) does. With the binary for Linux, it inherits all.\n\n" +
     "The exit code is 123 if the lock was lost, 124 if it was not acquired, and 125 for any " +
     "other failure of raft. With --try -q, nothing is printed if the lock is already held.\n\n" +
     "Without CMD, the command prints the token and holds the lock until Ctrl-C, or until " +

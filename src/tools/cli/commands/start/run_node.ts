@@ -179,7 +179,11 @@ interface StartedRun extends NodeRun {
 /** Reports readiness after the start and after each restart, until the node stops. */
 async function runUntilStopped(context: CommandContext, run: StartedRun): Promise<void> {
   const { node, values, logger } = run;
-  const releaseReload = context.host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
+  const releaseReload = context.host.onSignal(
+    "SIGHUP",
+    () => void reloadCertificate(node, logger),
+    { evenIfIgnored: true },
+  );
   const reportFailed = new Promise<never>((_, reject) => {
     let current = new AbortController();
     const report = (): void => {

@@ -228,7 +228,9 @@ export const start = declareCommand({
     const monitor = await openMonitor(context, { values, logger });
     // An operator may send SIGHUP after renewing a certificate that the node is waiting for. An
     // unhandled SIGHUP would kill the process.
-    const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
+    const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger), {
+      evenIfIgnored: true,
+    });
     try {
       const run = { values, logger, monitor, ...await createNodeRuntime(context, values) };
       const nodeId = await runNode(context, run);

@@ -13,7 +13,8 @@ describe("startSystemHelper", () => {
   it("still receives the helper process's output after a write to that process has failed", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
-    const { pipe, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone]);
+    const inheritance = { ignoresHangup: false, descriptors: [] };
+    const { pipe, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone], inheritance);
     const received = (async () => {
       let text = "";
       for await (const chunk of pipe.chunks()) text += new TextDecoder().decode(chunk);
