@@ -51,9 +51,14 @@ describe("raft snapshot save", () => {
 
 describe("a command that saves data", () => {
   it("refuses a terminal that is named as its file", { skip: needsLinux("script") }, async () => {
+    // The refusal comes before any connection, so no node needs to listen.
+    const environment = { RAFT_ENDPOINTS: `127.0.0.1:${(await findFreePorts(1))[0]}` };
     for (const file of ["-", "/dev/stdout", "/dev/tty"]) {
       const line = [...raftCommand, "snapshot", "save", file].map((word) => `'${word}'`).join(" ");
-      const result = await runRaft(["-qec", line, "/dev/null"], { command: ["script"] });
+      const result = await runRaft(["-qec", line, "/dev/null"], {
+        command: ["script"],
+        environment,
+      });
       assertExit(result, 2);
       assert.match(result.stdout, / -t\b/);
     }
