@@ -9,7 +9,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
@@ -52,7 +52,7 @@ function containerPid(service: string): string | null {
 
 /** Runs a container and forwards its ports, until the container exits. */
 function runContainer(service: string): void {
-  const { ports, volumes } = services[service]!;
+  const { ports } = services[service]!;
   for (const [host, published, target] of ports.map((port) => port.split(":"))) {
     createServer({ allowHalfOpen: true }, (outer) => {
       const inner = connect({ host: service, port: Number(target), allowHalfOpen: true });
@@ -60,23 +60,28 @@ function runContainer(service: string): void {
       inner.on("error", () => outer.destroy()).pipe(outer);
     }).listen(Number(published), host);
   }
-  const [name, target] = volumes[0]!.split(":");
-  const volume = volumePath(`${project}_${name}`);
-  mkdirSync(volume, { recursive: true });
-  const machine = readFileSync(join(world, "machines", service, "pid"), "utf8").trim();
-  const script = `mkdir -p ${target}; mount --bind '${volume}' ${target}; ` +
-    `cd ${instruction("WORKDIR")}; exec "$@"`;
-  const container = spawn("nsenter", [
-    ...["--target", machine, "--net", "--mount", "--uts"],
-    ...["unshare", "--pid", "--fork", "--mount-proc", "sh", "-ec", script, "-"],
-    ...JSON.parse(instruction("ENTRYPOINT")),
-    ...JSON.parse(instruction("CMD")),
-  ], { env: environmentOf(service), stdio: "inherit" });
+  const container = startContainer(service, JSON.parse(instruction("CMD")));
   writeFileSync(pidFile(service), String(container.pid));
   container.on("exit", () => {
     rmSync(pidFile(service));
     process.exit();
   });
+}
+
+/** Starts the image's entry point with `args`, and with the service's volume and variables. */
+function startContainer(service: string, args: readonly string[]): ChildProcess {
+  const [name, target] = services[service]!.volumes[0]!.split(":");
+  const volume = volumePath(`${project}_${name}`);
+  mkdirSync(volume, { recursive: true });
+  const machine = readFileSync(join(world, "machines", service, "pid"), "utf8").trim();
+  const script = `mkdir -p ${target}; mount --bind '${volume}' ${target}; ` +
+    `cd ${instruction("WORKDIR")}; exec "$@"`;
+  return spawn("nsenter", [
+    ...["--target", machine, "--net", "--mount", "--uts"],
+    ...["unshare", "--pid", "--fork", "--mount-proc", "sh", "-ec", script, "-"],
+    ...JSON.parse(instruction("ENTRYPOINT")),
+    ...args,
+  ], { env: environmentOf(service), stdio: "inherit" });
 }
 
 function execute(service: string, command: readonly string[], stdio: "inherit" | "ignore"): number {
@@ -119,7 +124,10 @@ const line = words.join(" ");
 if (words[0] === "run") runContainer(words[1]!);
 else if (line === "compose up --wait") await up();
 else if (line.startsWith("compose exec ")) {
-  process.exitCode = execute(words[2]!, words.slice(3), "inherit");
+  const [service, ...command] = words.slice(words[2] === "-T" ? 3 : 2);
+  process.exitCode = execute(service!, command, "inherit");
+} else if (line.startsWith("compose run --rm -T --no-deps ")) {
+  startContainer(words[5]!, words.slice(6)).on("exit", (code) => process.exitCode = code ?? 1);
 } else if (line.startsWith("compose stop ")) await stop(words.slice(2));
 else if (line.startsWith("compose rm --stop --force ")) await stop(words.slice(4));
 else if (line.startsWith("volume rm ")) rmSync(volumePath(words[2]!), { recursive: true });
