@@ -74,6 +74,14 @@ describe("a client that cannot reach the advertised addresses", () => {
     });
   }
 
+  it("sees that a member has caught up through the port of the leader or of that member", async () => {
+    const cluster = await PublishedCluster.start(5);
+    const { leaderId, followerId, otherId } = cluster;
+    const line = `wait member ${otherId} caught-up`;
+    for (const id of [leaderId, otherId]) textOf(await cluster.run(line, [id], "unknown name"), 0);
+    assert.match(textOf(await cluster.run(line, [followerId], "unknown name"), 4), /--endpoints/);
+  });
+
   it("reads, writes, coordinates and changes members through one port", async () => {
     const cluster = await PublishedCluster.start(3);
     const { leaderId, followerId, otherId } = cluster;

@@ -236,6 +236,14 @@ const STATE_TEXTS: Readonly<Record<AwaitedState, { awaited: string; reached: str
   "gone": { awaited: "to be removed", reached: "is not a member" },
 };
 
+/**
+ * True if a follower has reported the membership, because this client cannot reach the leader. A
+ * follower does not know the members' progress, and reports 0 even for the leader.
+ */
+function isFollowerView({ members, leaderId }: Membership): boolean {
+  return members.find(({ id }) => id === leaderId)?.matchIndex === 0;
+}
+
 /** Returns the reason why the member has not reached `state` yet, or null if it has. */
 function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedState): string | null {
   const { members, isJoint, commitIndex, witness, spares, applyBehind, rolledBack } = membership;
@@ -263,6 +271,7 @@ function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedStat
   }
   if (applyBehind?.includes(id)) return `the state machine of node ${id} has not caught up`;
   if (state === "voter") return member.voter ? null : `node ${id} is a learner`;
+  if (isFollowerView(membership)) return null;
   const { matchIndex } = member;
   return matchIndex >= commitIndex
     ? null
@@ -275,12 +284,20 @@ function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedStat
  */
 async function applyWaitReason(
   context: CommandContext,
-  { members, witness }: Membership,
-  { id, index }: { readonly id: NodeId; readonly index: Index },
+  membership: Membership,
+  { id, index, state }: {
+    readonly id: NodeId;
+    readonly index: Index;
+    readonly state: AwaitedState;
+  },
 ): Promise<string | null> {
+  const { members, witness } = membership;
   const member = members.find((other) => other.id === id);
   if (member === undefined || id === witness?.id) return null;
   const own = await fetchMemberStatus(context, member);
+  if (own === null && state === "caught-up" && isFollowerView(membership)) {
+    return `this client reaches neither the leader nor node ${id}: add one of them to --endpoints`;
+  }
   if (own === null || own.appliedIndex >= index) return null;
   return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
 }
@@ -313,6 +330,7 @@ export const waitMember = declareCommand({
         const reason = memberWaitReason(membership, id, state) ??
           await applyWaitReason(context, membership, {
             id,
+            state,
             index: index ??= membership.commitIndex,
           });
         if (reason !== null) return { missing: reason };
