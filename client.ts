@@ -24,6 +24,8 @@ export type {
   Listener,
   ListenOptions,
   LockHolder,
+  MemoryGauge,
+  MemoryReading,
   Network,
   PeerCertificate,
   Random,

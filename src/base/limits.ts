@@ -819,3 +819,20 @@ export const HTTP_IDLE_FRAMES_PER_MS = 1;
 export const SQL_TIMEOUT_MS_MAX = 24 * 60 * 60 * 1000;
 export const SQL_TRANSACTION_BYTES_MIN = 64 * KIB;
 export const SQL_READERS_MAX = 64;
+
+/** From this share of its memory limit, a node reports `memory_low`. */
+export const MEMORY_LOW_SHARE = 0.7;
+
+/** A share of the memory limit that must stay free, within bounds. */
+export interface MemoryReserve {
+  readonly share: number;
+  readonly bytesMin: number;
+  readonly bytesMax: number;
+}
+
+/** SQL statements and large requests leave this memory free, for the code of all processes. */
+export const WORK_RESERVE: MemoryReserve = { share: 0.05, bytesMin: 20 * MIB, bytesMax: 64 * MIB };
+/** Keys leave more, because a restart needs more memory than a running node. */
+export const KEYS_RESERVE: MemoryReserve = { share: 0.15, bytesMin: 48 * MIB, bytesMax: Infinity };
+/** Locks and the history may use the reserve of the keys down to this, which a snapshot needs. */
+export const LAST_RESERVE: MemoryReserve = { ...WORK_RESERVE, bytesMin: 36 * MIB };

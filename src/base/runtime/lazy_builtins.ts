@@ -34,5 +34,6 @@ export const nodeCrypto = lazyModuleProxy<typeof import("node:crypto")>("node:cr
 export const os = lazyModuleProxy<typeof import("node:os")>("node:os");
 export const paths = lazyModuleProxy<typeof import("node:path")>("node:path");
 export const util = lazyModuleProxy<typeof import("node:util")>("node:util");
+export const v8 = lazyModuleProxy<typeof import("node:v8")>("node:v8");
 export const vm = lazyModuleProxy<typeof import("node:vm")>("node:vm");
 export const zlib = lazyModuleProxy<typeof import("node:zlib")>("node:zlib");

@@ -25,6 +25,31 @@ export interface Runtime {
   readonly clock: Clock;
   /** The source of random numbers. */
   readonly random: Random;
+  /** Measures the memory. Without it, a node ignores its memory limit. */
+  readonly memory?: MemoryGauge | undefined;
+}
+
+/**
+ * Measures the memory of the container or machine that runs this process. The figures differ between
+ * nodes, so replicated state must never depend on them.
+ */
+export interface MemoryGauge {
+  /** Returns the current figures, or null if one is unknown. It may read files. */
+  read(): MemoryReading | null;
+  /** Returns the part of `usedBytes` that belongs to this process. */
+  ownBytes(): number;
+  /** Runs a full garbage collection in this process. */
+  collectGarbage(): void;
+}
+
+/** One measurement of a {@linkcode MemoryGauge}. */
+export interface MemoryReading {
+  /** The lowest limit that applies to this process. */
+  readonly limitBytes: number;
+  /** The memory of all processes that share the limit, without the page cache. */
+  readonly usedBytes: number;
+  /** True if the processes may use swap space. The limit then ends no process. */
+  readonly hasSwap: boolean;
 }
 
 /** The subset of `Runtime` for code that only opens outbound connections, such as a client. */

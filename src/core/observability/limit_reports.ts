@@ -19,6 +19,7 @@ export const NO_REFUSALS = {
   ["http_headers"]: 0,
   ["http_idle_frames"]: 0,
   ["http_unread_answers"]: 0,
+  memory: 0,
   quota: 0,
 };
 

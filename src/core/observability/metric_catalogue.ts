@@ -663,6 +663,16 @@ export const metricCatalogue: readonly Metric[] = [
   }),
 
   // Process.
+  gauge("raft_memory_limit_bytes", {
+    help: "Memory limit of the container, or else of the machine; Linux only",
+    alert: "nodes have different limits",
+    value: ({ memory }) => memory?.limitBytes ?? null,
+  }),
+  gauge("raft_memory_used_bytes", {
+    help: "Memory of all processes under that limit, without the page cache",
+    alert: "above 70% of the limit",
+    value: ({ memory }) => memory?.usedBytes ?? null,
+  }),
   gauge("process_resident_memory_bytes", {
     help: "Resident memory of the process",
     alert: "near the memory size of the machine",

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { MemoryReading } from "../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import type { LimitName } from "./limit_reports.ts";
 import type { StatusResponse } from "../wire/messages/client_messages.ts";
@@ -153,6 +154,8 @@ export interface NodeReadings {
   /** Null if the state machine does not support watches. */
   readonly watches: WatchReadings | null;
   readonly sql?: SqlReadings | undefined;
+  /** Absent if the memory limit is unknown. */
+  readonly memory?: MemoryReading | undefined;
   readonly peers: readonly PeerReadings[];
   /** Counters for each etcd API method. Empty if the etcd port is not enabled. */
   readonly etcdCalls: readonly CallReadings[];

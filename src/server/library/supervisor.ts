@@ -149,9 +149,9 @@ export async function supervise(
 
 /** Copies each field, because a custom runtime may define them as getters. */
 function withAbsoluteDnsNames(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runtime {
-  const { name, version, files, clock, random } = runtime;
+  const { name, version, files, clock, random, memory } = runtime;
   const network = withAbsoluteNames(runtime.network, absoluteNames);
-  return { ...runtime, name, version, files, clock, random, network };
+  return { ...runtime, name, version, files, clock, random, memory, network };
 }
 
 function discoverySettingsOf(

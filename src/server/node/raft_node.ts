@@ -674,6 +674,7 @@ export class RaftNode implements ServedNode {
       leases: store && store.leaseCount,
       watches: gate.store.watches,
       sql: this.#calls?.readings,
+      memory: this.runtime.memory?.read() ?? undefined,
       peers: this.#parts.peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#port.certificate?.readings ?? null,

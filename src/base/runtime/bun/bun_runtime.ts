@@ -5,6 +5,7 @@
  */
 import process from "node:process";
 import type { Runtime } from "../runtime.ts";
+import { systemMemory } from "../shared/process/system_memory.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts";
 import { BunNetwork } from "./bun_network.ts";
@@ -30,5 +31,6 @@ export async function createBunRuntime(): Promise<Runtime> {
     }),
     clock: new SystemClock(),
     random: new SystemRandom(),
+    memory: systemMemory(),
   };
 }

@@ -7,6 +7,7 @@ import { isWindows } from "../platform.ts";
 import type { Runtime } from "../runtime.ts";
 import type { KernelLock } from "../shared/files/file_lock.ts";
 import { SocketNetwork } from "../shared/socket_network.ts";
+import { systemMemory } from "../shared/process/system_memory.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeEach } from "../shared/files/system_files.ts";
 
@@ -44,6 +45,7 @@ export async function createDenoRuntime(): Promise<Runtime> {
     }),
     clock: new SystemClock(),
     random: new SystemRandom(),
+    memory: systemMemory(),
   };
 }
 

@@ -8,6 +8,7 @@ import process from "node:process";
 import type { Runtime } from "../runtime.ts";
 import { lockByDescriptor } from "../shared/files/file_lock.ts";
 import { SocketNetwork } from "../shared/socket_network.ts";
+import { systemMemory } from "../shared/process/system_memory.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts";
 
@@ -22,6 +23,7 @@ export async function createNodeRuntime(): Promise<Runtime> {
     }),
     clock: new SystemClock(),
     random: new SystemRandom(),
+    memory: systemMemory(),
   };
 }
 

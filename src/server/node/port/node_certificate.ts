@@ -58,7 +58,7 @@ export class NodeCertificate {
 
   /** `open` loads the certificate. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
-    const { name, version, network, files, clock, random } = runtime;
+    const { name, version, network, files, clock, random, memory } = runtime;
     this.#options = options;
     this.#clock = clock;
     this.#tasks = new TaskScope(clock);
@@ -76,7 +76,7 @@ export class NodeCertificate {
     });
     const { tlsOptional: isOptional = false } = options;
     const secured = securedNetwork(network, this.#credentials, { isOptional });
-    this.runtime = { name, version, files, clock, random, network: secured };
+    this.runtime = { name, version, files, clock, random, memory, network: secured };
   }
 
   /** Null until the certificate is loaded. */

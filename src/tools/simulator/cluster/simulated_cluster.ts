@@ -14,6 +14,7 @@ import type { SoftState } from "../../../core/consensus/effects.ts";
 import type { Tracer } from "../../../core/consensus/tracing.ts";
 import type { AlarmKind } from "../../../core/driver/observer.ts";
 import { BadDataError } from "../../../base/errors.ts";
+import type { MemoryGauge } from "../../../base/runtime/runtime.ts";
 import { RemovalRecordedError } from "../../../server/node/cluster/removed_error.ts";
 import type {
   ClusterFormation,
@@ -94,6 +95,8 @@ export interface SimulatedClusterOptions {
    * second connection.
    */
   readonly unreceivedBytesMax?: number;
+  /** Gives each node a memory limit, which it enforces as under `raft start`. Default: no limits. */
+  readonly memoryOf?: (id: NodeId) => MemoryGauge;
   /** If true, a leader that holds a leader lease serves reads without contacting a quorum. */
   readonly leaseReads?: boolean;
   /**
@@ -531,6 +534,7 @@ export class SimulatedCluster {
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
       ...this.#options.priorityOptionsOf?.(node.id),
+      ...this.#options.memoryOf && { commandLine: { named: [], flags: [] } },
       ...this.#roleOptions(node),
       formatMax,
       blackBoxBytes,
@@ -584,9 +588,11 @@ export class SimulatedCluster {
       configurationIndex: () => node.running?.status().configurationIndex ?? null,
       commitIndex: () => node.running?.status().commitIndex ?? null,
     });
+    const machine = world.addMachine(machineName(id));
+    machine.memory = this.#options.memoryOf?.(id);
     const node: SimulatedNode = {
       id,
-      machine: world.addMachine(machineName(id)),
+      machine,
       dataPath: DATA_PATH,
       watch,
       rules,

@@ -4,7 +4,14 @@
  * each process has its own random stream, derived from one seed.
  */
 import { assert } from "../../../base/assert.ts";
-import type { Clock, FileSystem, Network, Random, Runtime } from "../../../base/runtime/runtime.ts";
+import type {
+  Clock,
+  FileSystem,
+  MemoryGauge,
+  Network,
+  Random,
+  Runtime,
+} from "../../../base/runtime/runtime.ts";
 import { Prng } from "../prng.ts";
 import { TraceHash } from "../trace_hash.ts";
 import { ClockSettings, SimulatedClock } from "./simulated_clock.ts";
@@ -30,6 +37,8 @@ export class SimulatedRuntime implements Runtime {
   readonly clock: Clock;
   /** Random numbers that are derived from the seed. */
   readonly random: Random;
+  /** The gauge that the host had when the process started. */
+  readonly memory: MemoryGauge | undefined;
   /** The process that this runtime belongs to. */
   readonly process: SimulatedProcess;
 
@@ -40,12 +49,14 @@ export class SimulatedRuntime implements Runtime {
     files: FileSystem;
     clock: Clock;
     random: Random;
+    memory?: MemoryGauge | undefined;
   }) {
     this.process = parts.process;
     this.network = parts.network;
     this.files = parts.files;
     this.clock = parts.clock;
     this.random = parts.random;
+    this.memory = parts.memory;
   }
 }
 
@@ -57,6 +68,8 @@ export class SimulatedMachine {
   readonly disk: SimulatedDisk;
   /** The clock settings of the host. */
   readonly clock: ClockSettings;
+  /** Simulates a memory limit for the processes that start later. Default: no limit. */
+  memory: MemoryGauge | undefined;
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   #bootCount = 0;
@@ -100,6 +113,7 @@ export class SimulatedMachine {
       files: this.disk.mount(process),
       clock: new SimulatedClock({ process, settings: this.clock, prng: random.fork("clock") }),
       random,
+      memory: this.memory,
     });
     return this.#runtime;
   }

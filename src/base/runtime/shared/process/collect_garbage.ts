@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { v8, vm } from "../../lazy_builtins.ts";
 
 let collect: (() => void) | undefined;
 
@@ -19,8 +18,8 @@ function findCollector(): () => void {
   if (Bun !== undefined) return () => Bun.gc(true);
   try {
     // The flag affects only contexts that are created later.
-    setFlagsFromString("--expose-gc");
-    return runInNewContext("gc");
+    v8.setFlagsFromString("--expose-gc");
+    return vm.runInNewContext("gc");
   } catch {
     return () => {};
   }

@@ -36,7 +36,7 @@ export interface ControlledNode {
  * Input lines that are not commands are ignored.
  */
 export function attachParent(input: InputStream, runtime: Runtime): ControlledNode {
-  const { name, version, files, clock, random } = runtime;
+  const { name, version, files, clock, random, memory } = runtime;
   const network = new PartitionedNetwork(runtime.network);
   const decoder = new TextDecoder();
   let line = "";
@@ -48,5 +48,5 @@ export function attachParent(input: InputStream, runtime: Runtime): ControlledNo
     }
   };
   const stopRequested = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));
-  return { runtime: { name, version, files, clock, random, network }, stopRequested };
+  return { runtime: { name, version, files, clock, random, memory, network }, stopRequested };
 }
