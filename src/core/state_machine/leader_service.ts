@@ -7,7 +7,7 @@
  * @module
  */
 import type { RaftError } from "../../base/errors.ts";
-import type { Clock, Random } from "../../base/runtime/runtime.ts";
+import type { Clock, MemoryGauge, Random } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { LateReadListener, LiveRun } from "../wire/messages/hello.ts";
@@ -43,6 +43,8 @@ export interface LeaderHost {
   isCurrentByLease?(): boolean;
   /** Absent if the node comes from a copy of the library before 0.11.0. */
   readonly diskSpace?: HostDiskSpace;
+  /** Absent if the memory limit is unknown. Only scheduling may depend on it. */
+  readonly memory?: MemoryGauge | undefined;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
   /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */

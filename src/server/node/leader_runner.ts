@@ -346,6 +346,7 @@ export class LeaderRunner {
     return {
       clock,
       random: runtime.random,
+      memory: runtime.memory,
       counters: this.#counters,
       isDrill: isDrillId(directory.identity.clusterId),
       pausesEffects: this.#pausesEffects,

@@ -7,12 +7,17 @@
  * - `writes`: the one process that runs requests with the write lock.
  * - `reads`: runs requests without the lock, and keeps no stream between them.
  * - `transactions`: keeps read-only transactions.
+ * - `live`: runs live queries while the memory limit allows no further process for reads.
  * - `private`: has one stream that cannot leave it, usually because of temporary objects.
+ *
+ * The first process of each purpose always starts. A further one must fit within the memory limit.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
+import { WORK_RESERVE } from "../../../base/limits.ts";
+import { spareMemoryBytes } from "../../../base/runtime/spare_memory.ts";
 import { DEFAULT_SQL_LIMITS } from "../protocol/sql_limits.ts";
 import {
   type SqlReport,
@@ -33,8 +38,13 @@ const START_MS = 1_000;
 const START_RETRY_MS = 5_000;
 /** Beyond this number, a stream that cannot leave its process shares it with other requests. */
 const PRIVATE_PROCESSES_MAX = 8;
+/** The memory of a process that runs ordinary statements. */
+const PROCESS_BYTES = 48 * 1024 * 1024;
+const LARGE_BODY_BYTES = 1024 * 1024;
+/** The copies of a request in this process and in the one that runs it. */
+const BODY_COPIES = 8;
 
-type ReaderPurpose = "reads" | "transactions";
+type ReaderPurpose = "reads" | "transactions" | "live";
 
 interface PoolListener {
   /** Must send a task that has no effect. Its report shows that the process is ready. */
@@ -54,6 +64,8 @@ export class ProcessPool {
    * start does not set `#failedPurpose`, and is not retried.
    */
   #optionalReader: Worker | null = null;
+  /** The process that repeats a read after a lack of memory, and that read. */
+  #loneRead: { readonly worker: Worker; readonly call: PipelineCall } | null = null;
   readonly #parts: ServiceParts;
   readonly #databasePath: string;
   readonly #listener: PoolListener;
@@ -83,7 +95,10 @@ export class ProcessPool {
    * Returns a process that can run a read soon, or null if the read must wait. It prefers the oldest
    * process, so that the others become idle and are stopped.
    */
-  pickReader({ needsIdleProcess, arrivedMs }: PipelineCall): Worker | null {
+  pickReader(call: PipelineCall): Worker | null {
+    if (this.#isLoneReadRunning) return null;
+    if (call.hasLackedMemory) return this.#pickLoneReader(call);
+    const { needsIdleProcess, arrivedMs } = call;
     let leastLoaded: Worker | null = null;
     for (const worker of this.workers) {
       if (worker.purpose !== "reads" || !worker.hasReported || !this.hasRoom(worker)) continue;
@@ -110,7 +125,18 @@ export class ProcessPool {
 
   canAddReader(purpose: ReaderPurpose): boolean {
     const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
-    return this.#withPurpose(purpose).length < readers;
+    const count = this.#withPurpose(purpose).length;
+    return count < readers && (count === 0 || this.#hasMemoryForProcess);
+  }
+
+  /** True if reads wait because of the memory limit. */
+  get isShortOfMemory(): boolean {
+    return this.#isLoneReadRunning || !this.#hasMemoryForProcess;
+  }
+
+  pickForLiveQuery(): Worker | null {
+    const [worker = this.#addWorker("live")] = this.#withPurpose("live");
+    return this.hasRoom(worker) && !this.isStalled(worker) ? worker : null;
   }
 
   /** Lets `hasFailedStart` end even if no client needs another process. */
@@ -132,7 +158,9 @@ export class ProcessPool {
   makePrivate(worker: Worker): boolean {
     const others = this.#withPurpose("private");
     const unused = others.find((other) => other.streams.size + other.tasks.length === 0);
-    if (unused === undefined && others.length >= PRIVATE_PROCESSES_MAX) return false;
+    const mayStart = (): boolean =>
+      others.length === 0 || (others.length < PRIVATE_PROCESSES_MAX && this.#hasMemoryForProcess);
+    if (unused === undefined && !mayStart()) return false;
     if (unused !== undefined) unused.purpose = worker.purpose;
     if (worker === this.writer) this.writer = unused ?? this.#addWorker("writes");
     worker.purpose = "private";
@@ -141,6 +169,12 @@ export class ProcessPool {
 
   hasRoom({ isKilled, tasks, tasksMax }: Worker): boolean {
     return !isKilled && tasks.length < tasksMax;
+  }
+
+  /** Sending a request copies it, so near the memory limit a large one waits for an idle process. */
+  hasMemoryToQueue({ tasks }: Worker, { body }: PipelineCall): boolean {
+    if (tasks.length === 0 || body.length < LARGE_BODY_BYTES) return true;
+    return this.#spareBytes >= PROCESS_BYTES + BODY_COPIES * body.length;
   }
 
   send(worker: Worker, task: Task, message: SqlTask): void {
@@ -166,6 +200,38 @@ export class ProcessPool {
   async close(): Promise<void> {
     for (const worker of this.workers) this.kill(worker);
     if (this.workers.size > 0) await new Promise<void>((resolve) => this.#onPoolEmpty = resolve);
+  }
+
+  get #hasMemoryForProcess(): boolean {
+    // A process that has not reported yet has still to allocate its memory.
+    const startingCount = [...this.workers].filter(({ hasReported }) => !hasReported).length;
+    return this.#spareBytes >= (1 + startingCount) * PROCESS_BYTES;
+  }
+
+  get #spareBytes(): number {
+    return spareMemoryBytes(this.#parts.host.memory?.read(), WORK_RESERVE);
+  }
+
+  get #isLoneReadRunning(): boolean {
+    if (this.#loneRead === null) return false;
+    const { worker, call } = this.#loneRead;
+    if (!worker.isKilled && this.workers.has(worker) && runsCall(worker, call)) return true;
+    this.#loneRead = null;
+    return false;
+  }
+
+  /**
+   * Waits until the other reads have ended. Then replaces their processes, because an idle process
+   * keeps the memory of its earlier statements.
+   */
+  #pickLoneReader(call: PipelineCall): Worker | null {
+    const readers = this.#withPurpose("reads");
+    const unused = readers.filter(({ tasks, streams }) => tasks.length + streams.size === 0);
+    for (const worker of unused) this.kill(worker);
+    if (readers.some(({ tasks }) => tasks.length > 0)) return null;
+    const worker = this.#addWorker("reads");
+    this.#loneRead = { worker, call };
+    return worker;
   }
 
   #withPurpose(purpose: Worker["purpose"]): Worker[] {
@@ -222,6 +288,10 @@ export class ProcessPool {
     this.workers.add(worker);
     return worker;
   }
+}
+
+function runsCall({ tasks }: Worker, call: PipelineCall): boolean {
+  return tasks.some(({ job }) => job?.call === call);
 }
 
 /** Estimates how long the process needs for its unreported tasks. */

@@ -10,6 +10,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
+import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
@@ -90,6 +91,7 @@ export class Scheduler {
     writes: new ArrayQueue<Job>(),
     reads: new ArrayQueue<Job>(),
     transactions: new ArrayQueue<Job>(),
+    live: new ArrayQueue<Job>(),
   };
   #wakePauser: () => void = () => {};
   /** The size of the results that wait in the committer. */
@@ -150,12 +152,13 @@ export class Scheduler {
   dispatch(): void {
     if (this.#isStopped) return;
     if (this.#deferredReplies.length > 0) this.#retryDeferredReplies();
-    const { skippedWrites, writes, reads, transactions } = this.#queues;
-    if (skippedWrites.size + writes.size + reads.size + transactions.size === 0) return;
+    const { skippedWrites, writes, reads, transactions, live } = this.#queues;
+    if (skippedWrites.size + writes.size + reads.size + transactions.size + live.size === 0) return;
     const { pool, lock } = this;
-    const pickWriter = ({ stream }: Job): Worker | null => {
+    const pickWriter = ({ call, stream }: Job): Worker | null => {
       if (this.#awaitsPreviousWrite) return null;
       const worker = stream.worker ?? pool.writer;
+      if (!pool.hasMemoryToQueue(worker, call)) return null;
       // The first report of a process shows whether it has found the WAL's index intact.
       return lock.canGrant(worker) && pool.hasRoom(worker) && worker.hasReported ? worker : null;
     };
@@ -167,6 +170,7 @@ export class Scheduler {
     if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
     this.#startJobs(reads, false, ({ call }) => pool.pickReader(call));
     this.#startJobs(transactions, false, () => pool.pickForTransaction());
+    if (live.size > 0) this.#startJobs(live, false, () => pool.pickForLiveQuery());
   }
 
   /** Fails each waiting call for which `failureOf` returns a failure. */
@@ -227,13 +231,20 @@ export class Scheduler {
     }
   }
 
-  /** A call that waits for a reading process may turn out to be a write, which must not wait. */
+  /**
+   * A call that waits for a reading process may turn out to be a write, which must not wait. A live
+   * query must not wait for memory either, because its subscriptions would end.
+   */
   probeWaitingReads(): void {
+    const { reads, transactions, live } = this.#queues;
+    if (reads.size === 0) return;
+    const { isShortOfMemory } = this.pool;
     // Below the limit, the call soon gets a new reading process.
-    if (this.pool.canAddReader("reads")) return;
-    const { reads, transactions } = this.#queues;
+    if (!isShortOfMemory && this.pool.canAddReader("reads")) return;
     for (const job of reads.toArray()) {
       const { call } = job;
+      const needsOwnProcess = isShortOfMemory && call.caller.liveRun !== undefined;
+      if (needsOwnProcess && reads.delete(job)) live.add(job);
       if (call.probe === "done") continue;
       call.probe = firstHead(call.pipeline) === "read" ? "done" : "wanted";
       if (call.probe === "wanted" && reads.delete(job)) transactions.add(job);
@@ -634,6 +645,7 @@ export class Scheduler {
   #onWorkerExit(worker: Worker, reason: string): void {
     if (!worker.isKilled) {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
+      worker.hasYielded = worker.killCause === null && exceededLimitOf(reason) !== null;
       // The statement may have caused the crash, so it does not run again.
       blameRunningTask(worker, processEnded(reason));
       if (reason === BUS_ERROR) this.#parts.machine.files.context.checkSpace?.();
@@ -649,11 +661,14 @@ export class Scheduler {
     this.dispatch();
   }
 
-  #abandonTask(task: Task, { tasks: [running], killCause }: Worker): void {
+  #abandonTask(task: Task, { tasks: [running], killCause, hasYielded }: Worker): void {
     if (task.job === null) return task.finished?.(null);
     const { call } = task.job;
-    const discard = (): void =>
-      task === killCause?.task ? call.reply(killCause.failure) : call.restart();
+    const discard = (): void => {
+      if (task !== killCause?.task) call.restart();
+      else if (hasYielded && mayRepeat(call)) this.#repeatInNewProcess(call);
+      else call.reply(killCause.failure);
+    };
     if (task !== running || !task.mayWrite) return discard();
     // A read may have seen a commit of this task, and caused it to be replicated.
     this.#owner.committer.holdReply(this.writtenPosition, {
@@ -662,6 +677,18 @@ export class Scheduler {
       settle: (outcome) => outcome === "discarded" ? discard() : call.reply(OUTCOME_UNKNOWN),
     });
   }
+
+  /** Other requests, or the garbage of earlier ones, may have used the memory that the call lacked. */
+  #repeatInNewProcess(call: PipelineCall): void {
+    call.hasLackedMemory = true;
+    if (this.#isStopped) call.restart();
+    else this.add(call);
+  }
+}
+
+/** A bound stream has lost its state with the process. A live query repeats its runs by itself. */
+function mayRepeat({ hasLackedMemory, baton, caller }: PipelineCall): boolean {
+  return !hasLackedMemory && !isBound(baton) && caller.liveRun === undefined;
 }
 
 /** A guess that saves a round trip to a process. A wrong guess affects only the waiting time. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { NoQuorumError, NotFoundError } from "../../../base/errors.ts";
+import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { formatDuration, formatSize } from "../../../core/config/units.ts";
 import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
@@ -204,9 +205,20 @@ const MAPPED_FILE_FAILED: SqlFailure = {
 
 export function processEnded(reason: string): SqlFailure {
   if (reason === BUS_ERROR) return MAPPED_FILE_FAILED;
+  const limitBytes = exceededLimitOf(reason);
+  if (limitBytes !== null) return outOfMemory(limitBytes);
   const [, detail] = /^SQLITE_NOMEM: (.*)/.exec(reason) ?? [];
   if (detail === undefined) return unavailable(`A SQLite process ended unexpectedly: ${reason}`);
   return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };
+}
+
+function outOfMemory(limitBytes: number): SqlFailure {
+  return {
+    code: "SQLITE_NOMEM",
+    message: "The request needs more memory than the server has free within its limit of " +
+      `${formatSize(limitBytes)}. ${ROLLED_BACK} Process fewer rows or smaller values at a time, ` +
+      "or raise the memory limit of the servers.",
+  };
 }
 
 export function statementTimeout(limits: SqlLimits, migration: Migration | null): SqlFailure {

@@ -50,6 +50,8 @@ export interface PipelineCall {
   ranMs: number;
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;
+  /** True after a process has run out of memory during the call. It then runs once more. */
+  hasLackedMemory?: boolean;
   /** A probe finds out whether the call starts with a write, while all reading processes are busy. */
   probe: "none" | "wanted" | "done";
   reply(reply: Uint8Array | SqlFailure, error?: SqlReport["error"]): void;
@@ -134,7 +136,7 @@ export interface Task {
 
 /** A child process. `process_pool.ts` explains the purposes. */
 export interface Worker {
-  purpose: "writes" | "reads" | "transactions" | "private";
+  purpose: "writes" | "reads" | "transactions" | "live" | "private";
   readonly process: SqlProcess;
   /** The first task is running. The others have not started. */
   readonly tasks: Task[];
@@ -149,4 +151,6 @@ export interface Worker {
   isKilled: boolean;
   /** The task for which the process was killed, and the reason. */
   killCause: { readonly task: Task; readonly failure: SqlFailure } | null;
+  /** True if the process has ended itself because of the node's memory limit. */
+  hasYielded?: boolean;
 }

@@ -211,10 +211,12 @@ export class LiveSql {
     const options = { signal: timing.signal, liveRun, isUnrestricted: true, address: "live query" };
     const result = await this.#calls.call(encodeLiveCall(query.text), options).then(readLiveReply)
       .catch((error) => new OverloadedError(`This node cannot run the query: ${error.message}`));
+    // The SQL service reports the timeout of a wave as the departure of a client.
+    const hasTimedOut = timing.signal.aborted && result instanceof OverloadedError;
     // If the node itself was stalled, it read the reply late, and even a quick query appears slow.
     // Such a duration must not count against the query.
     const wasStalled = liveRun.ranMs >= LIVE_SQL_RUN_MS_MAX && !timing.wasResponsive;
-    return { result, ranMs: wasStalled ? 0 : liveRun.ranMs };
+    return { result: hasTimedOut ? tooBusyError() : result, ranMs: wasStalled ? 0 : liveRun.ranMs };
   }
 
   #finishRun(query: SqlQuery, { result, ranMs }: Outcome, position: number): void {
@@ -264,6 +266,13 @@ function tooManyQueriesError(count: number, owner: string): RaftError {
   return new OverloadedError(
     `Cannot subscribe: this node already serves ${count} different SQL queries for ${owner}`,
     { fix: ["close some subscriptions, or use another node"] },
+  );
+}
+
+function tooBusyError(): OverloadedError {
+  return new OverloadedError(
+    "Cannot run the live query in time, because this node is overloaded",
+    { fix: ["use another node, or reduce the slow reads and live queries on this one"] },
   );
 }
 

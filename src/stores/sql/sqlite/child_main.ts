@@ -6,6 +6,7 @@
 import { assert } from "../../../base/assert.ts";
 import {
   abortIfOrphaned,
+  finishTask,
   guardProcess,
   scriptFile,
   serveInput,
@@ -72,6 +73,7 @@ const reader = new FrameReader((frame) => {
   const outcome = runTask(decodeTask(frame), opened);
   const report = encodeReport(outcome, outcome.position ?? opened.walPosition());
   writeOutput(report);
+  finishTask();
   lastStatus = outcome.status;
   if (earlierBusyMs.push(busyMs) > TASKS_PER_PROCESS_MAX) earlierBusyMs.shift();
   busyMs += performance.now() - startMs;

@@ -11,6 +11,10 @@ import {
   missingRuntime,
   startScript,
 } from "../../../base/runtime/shared/process/script_process.ts";
+import {
+  type MemoryFigures,
+  systemMemory,
+} from "../../../base/runtime/shared/process/system_memory.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
@@ -51,12 +55,14 @@ export function startSqliteProcess(
   listener: SqlProcessListener,
   extensions: readonly string[] = [],
   quotedStrings: QuotedStrings = "guard",
+  memory: MemoryFigures | null | undefined = systemMemory()?.figures(),
 ): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
     args: [quotedStrings, ...extensions],
+    memory,
     onData: (chunk) => reader.push(chunk, false),
     onExit: (reason) => listener.exited(reason),
   });

@@ -11,12 +11,14 @@ import type {
   SqlProcessListener,
   SqlReport,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
+import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
 
 /** A pool with one started reader. The test decides when a process reports, and how late. */
 function createPool(limits = {}) {
   let nowMs = 0;
+  const memory = new ManualMemory(1024 * MIB);
   const parts = {
-    host: { clock: { nowMs: () => nowMs } },
+    host: { clock: { nowMs: () => nowMs }, memory },
     limits,
     startProcess: (_: string, listener: SqlProcessListener) => ({ listener, send() {} }),
   } as unknown as ServiceParts;
@@ -41,7 +43,7 @@ function createPool(limits = {}) {
   };
   pick();
   finishTasks(0);
-  return { pool, load, queued, readers, listenerOf };
+  return { pool, memory, load, queued, readers, listenerOf };
 }
 
 describe("ProcessPool", () => {
@@ -80,5 +82,19 @@ describe("ProcessPool", () => {
     assert.equal(pool.hasFailedStart, false);
     load();
     assert.deepEqual(queued(), [60]);
+  });
+});
+
+describe("ProcessPool near its memory limit", () => {
+  it("queues a large request behind another task only if its copies fit", () => {
+    const { pool, memory, load, readers } = createPool();
+    const call = { body: new Uint8Array(2 * MIB) } as PipelineCall;
+    const mayQueue = () => pool.hasMemoryToQueue(readers()[0]!, call);
+    memory.otherProcessBytes = 950 * MIB;
+    assert.equal(mayQueue(), true);
+    load({ steps: 1 });
+    assert.equal(mayQueue(), false);
+    memory.otherProcessBytes = 724 * MIB;
+    assert.equal(mayQueue(), true);
   });
 });

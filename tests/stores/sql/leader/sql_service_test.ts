@@ -5,6 +5,7 @@ import { putUint32BigEndian } from "../../../../src/base/bytes.ts";
 import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
+import { MEMORY_SHORTAGE } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
 import { DurationHistogram } from "../../../../src/core/observability/node_readings.ts";
 import {
   type ServiceCaller,
@@ -43,6 +44,7 @@ import {
 } from "../../../../src/stores/sql/protocol/stamp.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { planUpdate } from "../../../disk_space/bulk_statements.ts";
+import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
 import { importChunk } from "./import_chunk.ts";
@@ -96,6 +98,7 @@ async function started(limits: Partial<StoreLimits> = {}) {
   const node = {
     clock,
     random,
+    memory: new ManualMemory(1024 * MIB),
     resignations: 0,
     counters: { statements: 0, errors: {}, durations: new DurationHistogram() },
     propose: (command: Uint8Array) => sleep(clock, 3).then(() => machine.apply(command, ENTRY)),
@@ -1659,5 +1662,78 @@ describe("SqlService on a disk that may be full", () => {
     await restartSqlite();
     assert.equal(codesOf(await host.run(reply)), "SQLITE_FULL");
     assert.ok(host.spaceChecks > 0);
+  });
+});
+
+describe("the SQL service near its memory limit", () => {
+  async function limited(freeMib: number) {
+    const service = await started();
+    const { host, standIn, faults, node } = service;
+    node.memory.otherProcessBytes = (1024 - freeMib) * MIB;
+    /** Lets a process end as its watchdog would. Default: the newest process. */
+    const runOutOfMemory = async (at = -1) => {
+      await host.advance(100);
+      faults.exitReason = `${MEMORY_SHORTAGE}${1024 * MIB}`;
+      [...standIn.processes].at(at)!.kill();
+    };
+    return { ...service, runOutOfMemory };
+  }
+
+  it("does not let a small read wait for a report if 300 MiB are free", async () => {
+    const { send, run, promptly } = await limited(300);
+    void send("SELECT slow 4000; close");
+    assert.equal(codesOf(await promptly(() => run("SELECT; close"))), "ok");
+  });
+
+  it("lets reads share one process, but gives live queries and transactions their own", async () => {
+    const { host, send, run, promptly } = await limited(90);
+    const finished: string[] = [];
+    void send("SELECT slow 4000; close").then(() => finished.push("report"));
+    await host.advance(300);
+    const read = send("SELECT; close").then(() => finished.push("read"));
+    const live = { ...WRITER, liveRun: { ranMs: 0, isTrace: false } };
+    assert.equal(codesOf(await promptly(() => run("SELECT; close", {}, live))), "ok");
+    assert.equal(codesOf(await promptly(() => run(`${READ_ONLY}; SELECT; close`))), "ok,ok");
+    await host.run(read);
+    assert.deepEqual(finished, ["report", "read"]);
+  });
+
+  it("repeats a read alone after its process has yielded", async () => {
+    const { host, send, runOutOfMemory } = await limited(500);
+    const finished: string[] = [];
+    const start = (name: string, durationMs: number) =>
+      send(`SELECT slow ${durationMs}; close`).then((reply) =>
+        finished.push(`${name} ${codesOf(reply)}`)
+      );
+    void start("other", 2_000);
+    await host.advance(300);
+    void start("repeated", 500);
+    await runOutOfMemory();
+    await host.advance(600);
+    await host.run(start("later", 1));
+    assert.deepEqual(finished, ["other ok", "repeated ok", "later ok"]);
+  });
+
+  it("fails a read whose second process yields too, and names the limit", async () => {
+    const { host, send, list, runOutOfMemory } = await limited(500);
+    const reply = send("SELECT forever; close");
+    await runOutOfMemory();
+    await runOutOfMemory();
+    const { code, message } = await host.run(reply) as SqlFailure;
+    assert.deepEqual([code, message.includes("1GiB"), await list()], ["SQLITE_NOMEM", true, []]);
+  });
+
+  it("repeats a write, and commits it once", async () => {
+    const { host, send, list, runOutOfMemory } = await limited(500);
+    const reply = send("INSERT 1; SELECT slow 150; close");
+    await runOutOfMemory(0);
+    assert.deepEqual([codesOf(await host.run(reply)), await list()], ["ok,ok", [1]]);
+  });
+
+  it("repeats nothing inside an open transaction", async () => {
+    const { host, send, run, list, runOutOfMemory } = await limited(500);
+    const reply = send("SELECT slow 150", await run("BEGIN; INSERT 1"));
+    await runOutOfMemory(0);
+    assert.deepEqual([codesOf(await host.run(reply)), await list()], ["SQLITE_NOMEM", []]);
   });
 });

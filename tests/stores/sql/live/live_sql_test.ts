@@ -19,6 +19,7 @@ import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts"
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { encodeSqlSubscription, subscribeSql } from "../../../../src/server/sql/subscribe_sql.ts";
+import type { LiveSql } from "../../../../src/stores/sql/live/live_sql.ts";
 import { PartEncoder } from "../../../../src/stores/sql/pages/page_change.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import type { SqlTask, StartSqlProcess } from "../../../../src/stores/sql/protocol/sql_process.ts";
@@ -192,6 +193,24 @@ describe("live SQL queries", () => {
     await run("INSERT 3");
     await world.pass(40_000);
     assert.equal(seen.error?.code, "invalid_request");
+  });
+
+  it("name the overload if all reading processes stay busy", async () => {
+    const { world, run, leader, machine } = await open();
+    follow(leader);
+    await world.pass(1_000);
+    const { fanOut } = machine[BUILT_IN].watches!.liveSql as LiveSql;
+    const errors: RaftError[] = [];
+    const fail = fanOut.fail.bind(fanOut);
+    fanOut.fail = (query, error) => void (errors.push(error), fail(query, error));
+    for (let count = 0; count < DEFAULT_SQL_LIMITS.readers; count += 1) {
+      void leader.client[sendCall](pipelineOf(["SELECT slow 20000", "close"]), {});
+      await world.pass(500);
+    }
+    await run("INSERT 2");
+    await world.until(() => errors.length > 0);
+    assert.equal(errors[0]!.code, "overloaded");
+    assert.doesNotMatch(errors[0]!.message, /client has gone/);
   });
 
   it("survive a lack of disk space, files or memory, but not of memory twice in a row", async () => {

@@ -7,6 +7,7 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { Worker } from "node:worker_threads";
+import { MEMORY_SHORTAGE } from "./memory_shortage.ts";
 
 const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
@@ -20,18 +21,64 @@ const GARBAGE_BYTES_MAX = 32 * 1024 * 1024;
 
 let garbageBytes = 0;
 
-/** Element 0 is 1 while the script works. Element 1 never changes, and is used to sleep. */
-const flags = new Int32Array(new SharedArrayBuffer(8));
+/**
+ * Element 0 is 1 while the script works. Element 1 never changes, and is used to sleep. Element 2
+ * counts the finished tasks.
+ */
+const flags = new Int32Array(new SharedArrayBuffer(12));
 
-/** Runs on its own thread, because native code can block the main thread indefinitely. */
+/** A process that has grown less during its current task is not the cause of a memory shortage. */
+const GROWTH_BYTES_MIN = 16 * 1024 * 1024;
+/** With less spare memory, the watchdog checks more often. A statement can allocate 1 MiB per ms. */
+const NEAR_BYTES = 256 * 1024 * 1024;
+const CHECK_MS = { far: 20, near: 4 };
+/** The watchdog reads the group's memory at this interval, unless this process has grown. */
+const GROUP_CHECK_MS = 1_000;
+
+/**
+ * Runs on its own thread, because native code can block the main thread indefinitely. A figure that
+ * cannot be read is NaN, and then ends no process.
+ */
 const WATCHDOG = `
-  const { flags, parent, bytesMax, message } = require("node:worker_threads").workerData;
-  try {
-    while (process.ppid === parent && process.memoryUsage.rss() <= bytesMax) {
-      Atomics.wait(flags, 0, 0);
-      Atomics.wait(flags, 1, 0, 20);
+  const { flags, parent, bytesMax, message, memory } = require("node:worker_threads").workerData;
+  const fs = require("node:fs");
+  function bytesOf({ path, pattern, unitBytes }) {
+    try {
+      return unitBytes * Number(new RegExp(pattern, "m").exec(fs.readFileSync(path, "utf8"))[1]);
+    } catch {
+      return NaN;
     }
-    require("node:fs").writeSync(2, message);
+  }
+  let task = 0, ownBytes = Infinity, startBytes = Infinity;
+  let limitBytes = NaN, spareBytes = NaN, groupAtMs = -Infinity;
+  function mustYield() {
+    const previousTask = task;
+    task = Atomics.load(flags, 2);
+    // The previous measurement is the last one before the start of a new task.
+    if (task !== previousTask) startBytes = ownBytes;
+    ownBytes = bytesOf(memory.own);
+    startBytes = Math.min(startBytes, ownBytes);
+    const hasGrown = ownBytes - startBytes >= ${GROWTH_BYTES_MIN};
+    if (!hasGrown && performance.now() - groupAtMs < ${GROUP_CHECK_MS}) return false;
+    groupAtMs = performance.now();
+    limitBytes = bytesOf(memory.limit);
+    const { share, bytesMin, bytesMax } = memory.reserve;
+    const reserveBytes = Math.min(Math.max(share * limitBytes, bytesMin), bytesMax);
+    spareBytes = limitBytes - reserveBytes - bytesOf(memory.used);
+    return hasGrown && spareBytes < 0 && task === Atomics.load(flags, 2);
+  }
+  function reasonToEnd() {
+    if (process.ppid !== parent || process.memoryUsage.rss() > bytesMax) return message;
+    if (memory === null || !mustYield()) return null;
+    return "${MEMORY_SHORTAGE}" + limitBytes;
+  }
+  try {
+    let reason;
+    while ((reason = reasonToEnd()) === null) {
+      Atomics.wait(flags, 0, 0);
+      Atomics.wait(flags, 1, 0, spareBytes < ${NEAR_BYTES} ? ${CHECK_MS.near} : ${CHECK_MS.far});
+    }
+    fs.writeSync(2, reason);
   } finally {
     process.kill(process.pid, "SIGKILL");
   }`;
@@ -50,13 +97,22 @@ export function abortIfOrphaned(): void {
   if (process.ppid !== parent) abort("The parent process has ended");
 }
 
-/** Ends the process if its parent ends, or with `message` if its RSS exceeds `bytesMax`. */
+/**
+ * Ends the process if its parent ends, or with `message` if its RSS exceeds `bytesMax`. It also ends
+ * the process if its current task drives the node into the reserve of its memory limit.
+ */
 export function guardProcess(bytesMax: number, message: string): void {
   for (const event of ["exit", "uncaughtException", "unhandledRejection"]) process.on(event, abort);
   // A terminal or a service manager signals all processes, but the parent needs time to shut down.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
-  const workerData = { flags, parent, bytesMax, message };
+  const memory: unknown = JSON.parse(process.env["SCRIPT_MEMORY"] ?? "null");
+  const workerData = { flags, parent, bytesMax, message, memory };
   new Worker(WATCHDOG, { eval: true, workerData }).on("error", abort);
+}
+
+/** Makes the watchdog measure the growth of this process from here. */
+export function finishTask(): void {
+  Atomics.add(flags, 2, 1);
 }
 
 /** Blocks the thread for `durationMs`. */

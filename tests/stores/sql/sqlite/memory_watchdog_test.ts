@@ -1,0 +1,62 @@
+/** A real SQLite process, whose watchdog reads the limit and the use from files of the test. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { describe, it } from "node:test";
+import { exceededLimitOf } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
+import { MIB } from "../../../kit/manual_memory.ts";
+import { needsLinux } from "../../../kit/tools.ts";
+import { Child, skip as lacksSqlite, withChild } from "./child_kit.ts";
+
+const NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300000)";
+/** Both take long enough for many checks. The second one builds a text of 60 MB. */
+const SLOW = `${NUMBERS} SELECT count(*) FROM n`;
+const GROWING = `${NUMBERS} SELECT length(group_concat(hex(zeroblob(100)), '')) FROM n`;
+
+/** Runs a test with a process in a group that uses 250 of 256 MiB. */
+function inReserve(test: (child: Child, setLimit: (bytes: number) => void) => Promise<void>) {
+  return withChild(async (_, { path }) => {
+    const figureOf = (name: string) => ({
+      path: `${path}.${name}`,
+      pattern: "(\\d+)",
+      unitBytes: 1,
+    });
+    const [limit, used] = [figureOf("limit"), figureOf("used")];
+    const setLimit = (bytes: number) => writeFileSync(limit.path, String(bytes));
+    setLimit(256 * MIB);
+    writeFileSync(used.path, String(250 * MIB));
+    const child = new Child(path, "guard", { limit, used });
+    try {
+      await test(child, setLimit);
+    } finally {
+      child.process.kill();
+      await child.exited;
+    }
+  });
+}
+
+describe("The watchdog of a SQLite process", () => {
+  const skip = lacksSqlite || needsLinux();
+
+  it(
+    "ends a statement that grows inside the reserve, but not one that is only slow",
+    { skip },
+    inReserve(async (child) => {
+      await child.expect([[SLOW, "300000"]]);
+      await assert.rejects(child.run([GROWING]));
+      assert.equal(exceededLimitOf(await child.exited), 256 * MIB);
+    }),
+  );
+
+  it(
+    "sees a raised limit, and does not blame a statement for the growth of an earlier one",
+    { skip },
+    inReserve(async (child, setLimit) => {
+      await child.expect([[SLOW, "300000"]]);
+      setLimit(1024 * MIB);
+      await child.expect([[GROWING, "60000000"]]);
+      await child.expect([[SLOW, "300000"]]);
+      setLimit(256 * MIB);
+      await child.expect([[SLOW, "300000"]]);
+    }),
+  );
+});
