@@ -79,6 +79,17 @@ export class FrameDecoder {
     return this.#assembledBytes;
   }
 
+  /** The received start of that frame. It is valid until the next call of {@linkcode next}. */
+  get partialFrame(): Uint8Array {
+    return this.#reassemblyBuffer.subarray(0, this.#assembledBytes);
+  }
+
+  /** Forgets the incomplete frame. The caller must not push the rest of it. */
+  dropPartialFrame(): void {
+    this.#reassemblyBuffer = EMPTY;
+    this.#assembledBytes = 0;
+  }
+
   /**
    * Adds a received chunk, which must not be modified afterwards. A caller that does not read all
    * frames at once should use {@linkcode bufferedBytes} to apply backpressure.

@@ -100,6 +100,7 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       limitReports: port.limitReports,
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       acceptsCalls: () => false,
+      largeRequests: port.memory.largeRequests,
       errorPage: (status, reason, request) =>
         streamErrorPage(status, reason, request) ?? errorPage(status, reason),
       received: () => {

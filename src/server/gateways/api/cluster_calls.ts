@@ -19,6 +19,7 @@ import type {
 } from "../../../core/wire/messages/client_messages.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
+import { LARGE_BODY_BYTES } from "../../node/port/large_requests.ts";
 import {
   type ClusterAccess,
   type GatewayProtocol,
@@ -29,6 +30,8 @@ import { errorToProblem, Problem } from "./problems.ts";
 
 /** The first delay between the attempts of a call. It grows by a tenth of the time waited. */
 const CALL_RETRY_MS = 10;
+/** A leader that is short of memory rejects a large request until the earlier ones have finished. */
+const LARGE_OVERLOAD_MS_MAX = 20_000;
 
 export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
@@ -129,7 +132,9 @@ export class ClusterCalls {
         if (failedAtMs === null) failedAtMs = nowMs;
         else if (error.code === "overloaded") queuedMs = Math.max(queuedMs, nowMs - sentAtMs);
         const waitedMs = nowMs - failedAtMs - queuedMs;
-        if (waitedMs >= API_REQUEST_MS_MAX) throw new NoQuorumError(error.message);
+        const isLargeOverload = error.code === "overloaded" && request.length > LARGE_BODY_BYTES;
+        const waitMsMax = isLargeOverload ? LARGE_OVERLOAD_MS_MAX : API_REQUEST_MS_MAX;
+        if (waitedMs >= waitMsMax) throw new NoQuorumError(error.message);
         const delayMs = CALL_RETRY_MS + waitedMs / 10;
         await new Promise<void>((resolve) => clock.setTimer(resolve, delayMs));
       }

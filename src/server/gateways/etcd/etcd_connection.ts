@@ -31,7 +31,7 @@ import { handleHttp } from "./protocols/json_gateway.ts";
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
   /** The memory limit that all connections share. */
-  readonly memory: Pick<MemoryLimit, "startChecks" | "isReached">;
+  readonly memory: Pick<MemoryLimit, "startChecks" | "isReached" | "largeRequests">;
 }
 
 export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnection {
@@ -59,6 +59,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
       ...others,
       handler: this,
       isMemoryFull: () => memory.isReached,
+      largeRequests: memory.largeRequests,
       received: () => {
         memory.startChecks();
         if (this.#refusal !== null) this.#armRejectedClientTimer();

@@ -7,6 +7,7 @@
 import type { BytesOrText } from "../../../base/types.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { ByteStreamHandler, Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";
+import type { LargeRequests } from "../../node/port/large_requests.ts";
 
 export interface HttpClient {
   /** `HOST:PORT`. */
@@ -129,6 +130,8 @@ export interface HttpOptions {
   readonly received?: () => void;
   /** Returns true if all connections together have reached their memory limit. Default: false. */
   readonly isMemoryFull?: () => boolean;
+  /** Admits large request bodies. Default: all are admitted at once. */
+  readonly largeRequests?: LargeRequests;
   /**
    * While this returns false, new HTTP/2 connections are dropped before the handshake, so that gRPC
    * clients retry on another node. Default: true.

@@ -9,6 +9,7 @@
  *
  * - Requests are rejected as overloaded beyond CLIENT_REQUESTS_MAX pending requests, or beyond
  *   CLIENT_REQUEST_BYTES_MAX of pending commands.
+ * - A large request is rejected as overloaded if the node has no memory for it.
  * - Above WATCH_UNREAD_BYTES_MAX of unsent data, watches pause. Their events stay in the state
  *   machine's history.
  * - Above {@linkcode PAUSE_BYTES} of unsent data, no more requests are read.
@@ -97,12 +98,14 @@ import {
 import type { NodeActivity } from "../../../core/wire/messages/node_activity.ts";
 import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
+import { LARGE_BODY_BYTES } from "../port/large_requests.ts";
 import type { BufferHolder } from "../port/memory_limit.ts";
 import type { ClientAuthorizer } from "./access_control.ts";
 import type { AuditLog } from "./audit_log.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
+import { LargeFrames } from "./large_frames.ts";
 import { PendingCalls } from "./pending_calls.ts";
 import type { Port } from "../port/port.ts";
 import type { StatusBatch } from "./status_batch.ts";
@@ -210,6 +213,8 @@ export class ClientServiceConnection
   /** The sizes of the pending large commands, by correlation id. */
   readonly #largeRequests = new Map<number, number>();
   #largeBytes = 0;
+  /** Null until the first large frame. */
+  #largeFrames: LargeFrames | null = null;
   /** True while requests are being processed, so that synchronous responses share one write. */
   #isHandlingFrames = false;
   #isFlushScheduled = false;
@@ -244,11 +249,37 @@ export class ClientServiceConnection
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     this.#calls?.noteTraffic();
+    if (this.#largeFrames?.isDiscarding) return this.#discardRejected(this.#largeFrames, chunk);
     this.#decoder.push(chunk);
     this.#handleFrames();
     if (this.#decoder.partialBytes < LARGE_REQUEST_BYTES) return;
     this.#options.port.memory?.startChecks();
     this.#sendKeepalive();
+    if (this.#decoder.partialBytes > LARGE_BODY_BYTES) this.#onLargeFrame();
+  }
+
+  #onLargeFrame(): void {
+    const { memory } = this.#options.port;
+    // The decoder of a paused connection may hold later chunks of the frame.
+    if (memory === undefined || this.#isPaused || this.#isClosed) return;
+    this.#largeFrames ??= new LargeFrames(
+      this.#options.clock,
+      memory.largeRequests,
+      (correlationId, reason) => this.#writeError(correlationId, new OverloadedError(reason)),
+    );
+    this.#largeFrames.onPartialFrame(this.#decoder);
+  }
+
+  #discardRejected(frames: LargeFrames, chunk: Uint8Array): void {
+    this.#sendKeepalive();
+    let rest: Uint8Array;
+    try {
+      rest = frames.discard(chunk);
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      return this.#disconnect(describeReceiveFailure(error));
+    }
+    if (rest.length > 0) this.data(rest);
   }
 
   get heldBytes(): number {
@@ -451,7 +482,9 @@ export class ClientServiceConnection
       while (!this.#isPaused && !this.#isClosed) {
         const frame = this.#decoder.next();
         if (frame === null) return;
-        this.#handle(decodeClientMessage(frame));
+        const message = decodeClientMessage(frame);
+        this.#handle(message);
+        if (frame.length > LARGE_BODY_BYTES) this.#releaseUnlessPending(message);
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -459,6 +492,12 @@ export class ClientServiceConnection
     } finally {
       this.#isHandlingFrames = false;
     }
+  }
+
+  /** A pending command or call keeps its memory until its response. */
+  #releaseUnlessPending(message: ClientMessage): void {
+    if (!("correlationId" in message) || this.#largeRequests.has(message.correlationId)) return;
+    this.#largeFrames?.release(message.correlationId);
   }
 
   #handle(message: ClientMessage): void {
@@ -597,6 +636,7 @@ export class ClientServiceConnection
   #releaseLargeRequest(correlationId: number): void {
     const bytes = this.#largeRequests.get(correlationId);
     if (bytes === undefined) return;
+    this.#largeFrames?.release(correlationId);
     this.#largeRequests.delete(correlationId);
     this.#largeBytes -= bytes;
   }
@@ -808,6 +848,7 @@ export class ClientServiceConnection
     this.#isClosed = true;
     if (this.#shutdownTimer !== null) this.#options.clock.clearTimer(this.#shutdownTimer);
     this.#backup.close();
+    this.#largeFrames?.close();
     this.#calls?.abortAll();
     this.#node.cancelWatch(this, null);
     this.#options.closed(this, fault);

@@ -11,7 +11,8 @@
  */
 import { CLIENTS_HELD_BYTES_MAX } from "../../../base/limits.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
-import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { Clock, MemoryGauge, TimerHandle } from "../../../base/runtime/runtime.ts";
+import { LargeRequests } from "./large_requests.ts";
 
 const CHECK_MS = 250;
 
@@ -25,12 +26,14 @@ export interface BufferHolder {
 }
 
 export class MemoryLimit {
+  readonly largeRequests: LargeRequests;
   readonly #bufferHolders = new Set<BufferHolder>();
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   #timer: TimerHandle | null = null;
 
-  constructor(clock: Clock, reports: LimitReports) {
+  constructor(clock: Clock, reports: LimitReports, memory?: MemoryGauge) {
+    this.largeRequests = new LargeRequests(clock, reports, memory);
     this.#clock = clock;
     this.#reports = reports;
   }

@@ -108,7 +108,8 @@ export class Port {
     this.#options = options;
     this.#logger = logger;
     this.limitReports = new LimitReports(runtime.clock, logger);
-    this.memory = shared?.memory ?? new MemoryLimit(runtime.clock, this.limitReports);
+    this.memory = shared?.memory ??
+      new MemoryLimit(runtime.clock, this.limitReports, runtime.memory);
     this.connections = shared?.connections ??
       new ConnectionLimits(options, logger, this.limitReports);
   }

@@ -4,6 +4,7 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../../../src/base/limits.ts";
 import { EtcdConnection } from "../../../../src/server/gateways/etcd/etcd_connection.ts";
 import type { EtcdGateway } from "../../../../src/server/gateways/etcd/etcd_gateway.ts";
+import { MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
@@ -23,7 +24,7 @@ function refusedWorld() {
   new EtcdConnection(stream, { httpOptions } as unknown as EtcdGateway, {
     closed: (complaint) => void closeErrors.push(complaint),
     onSocketClosed: () => {},
-    memory: { startChecks: () => {}, isReached: false },
+    memory: new MemoryLimit(clock, httpOptions.limitReports),
     acceptsCalls: () => true,
   });
   const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {

@@ -1,4 +1,4 @@
-import type { HttpExchange } from "../../../../src/server/gateways/http/calls.ts";
+import type { HttpExchange, HttpOptions } from "../../../../src/server/gateways/http/calls.ts";
 import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
@@ -21,8 +21,12 @@ export class Http1Peer {
   /** Undefined while the connection is open, and null after a close without an error. */
   closeError: string | null | undefined = undefined;
 
-  constructor(answer: (exchange: HttpExchange) => void = () => {}) {
+  constructor(
+    answer: (exchange: HttpExchange) => void = () => {},
+    options: Pick<HttpOptions, "largeRequests"> = {},
+  ) {
     this.connection = new HttpConnection(this.stream, {
+      ...options,
       clock: this.clock,
       limitReports: new LimitReports(this.clock, silentLogger),
       handler: {

@@ -3,6 +3,7 @@ import type {
   GrpcCall,
   GrpcListener,
   HttpExchange,
+  HttpOptions,
 } from "../../../../src/server/gateways/http/calls.ts";
 import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
@@ -131,13 +132,14 @@ export class Http2Peer {
   readonly connection: HttpConnection;
   readonly #headers = new HeaderReader();
 
-  constructor() {
+  constructor(options: Pick<HttpOptions, "largeRequests"> = {}) {
     const logger = {
       ...silentLogger,
       warn: (_: string, fields: LogFields = {}) => void this.logged.push(fields),
     };
     this.limitReports = new LimitReports(this.clock, logger);
     this.connection = new HttpConnection(this.stream, {
+      ...options,
       clock: this.clock,
       limitReports: this.limitReports,
       isMemoryFull: () => this.isMemoryFull,

@@ -37,6 +37,7 @@ import type {
   WireEvent,
 } from "../../../../src/core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
+import { ManualMemory } from "../../../kit/manual_memory.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { plainHello, plainReply, plainStatus } from "../../../kit/plain_messages.ts";
 
@@ -283,6 +284,7 @@ export class ServiceWorld {
   readonly backend = new ManualBackend();
   readonly warnings: string[] = [];
   readonly accepted: ByteStream[] = [];
+  readonly gauge = new ManualMemory(2 ** 40);
   readonly memory: MemoryLimit;
   readonly service: ClientService;
 
@@ -292,7 +294,11 @@ export class ServiceWorld {
     this.node = world.addMachine(name).boot();
     this.dialer = world.addMachine(name === "n1" ? "client" : `client-${name}`).boot();
     const warn = (_event: string, message: string) => void this.warnings.push(message);
-    this.memory = new MemoryLimit(this.node.clock, new LimitReports(this.node.clock, silentLogger));
+    this.memory = new MemoryLimit(
+      this.node.clock,
+      new LimitReports(this.node.clock, silentLogger),
+      this.gauge,
+    );
     const { memory } = this;
     this.service = new ClientService(this.node, { node: this.backend, port: { memory }, warn });
   }

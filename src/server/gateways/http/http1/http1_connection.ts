@@ -3,7 +3,7 @@
  *
  * Pipelined requests are buffered. If they exceed the buffer limit, the connection closes after the
  * current response, as the standard allows. If the client does not read its responses, no further
- * requests are processed.
+ * requests are processed. A large body is read only while the node has memory for it.
  *
  * @module
  */
@@ -11,10 +11,12 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   HTTP_AHEAD_BYTES_MAX,
   STOP_GRACE_MS,
+  VALUE_BYTES_MAX,
   WATCH_UNREAD_BYTES_MAX,
 } from "../../../../base/limits.ts";
 import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
+import { LARGE_BODY_BYTES, type LargeRequest } from "../../../node/port/large_requests.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
@@ -45,7 +47,8 @@ const UNREADABLE: RequestHead = {
   expectsContinue: false,
 };
 
-export interface Http1Options extends Pick<HttpOptions, "clock" | "closed" | "errorPage"> {
+export interface Http1Options
+  extends Pick<HttpOptions, "clock" | "closed" | "errorPage" | "largeRequests"> {
   readonly handler: { http(exchange: Http1Exchange): void };
   /** Limits the request line and headers. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
@@ -63,6 +66,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #requestEndMs = -Infinity;
   #exchange: Http1Exchange | null = null;
   #isRequestComplete = false;
+  /** The received size of the current request's body. */
+  #bodyBytes = 0;
+  #largeRequest: LargeRequest | null = null;
+  #isAwaitingMemory = false;
   #isReading = false;
   #isWriteBufferFull = false;
   #isStopping = false;
@@ -187,6 +194,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   onResponseEnd(exchange: Http1Exchange): void {
+    if (this.#largeRequest !== null) this.#releaseLargeRequest();
     if (exchange.endsConnection || this.#isStopping) this.#close();
     else if (this.#isRequestComplete) {
       this.#exchange = null;
@@ -200,7 +208,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#isReading = true;
     try {
       while (
-        !this.#isClosed && !this.#isWriteBufferFull &&
+        !this.#isClosed && !this.#isWriteBufferFull && !this.#isAwaitingMemory &&
         !(this.#isRequestComplete && this.#exchange !== null)
       ) {
         const part = this.#reader.next();
@@ -215,7 +223,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
     const needsInput = this.#exchange === null
       ? !this.#isWriteBufferFull
-      : !this.#isRequestComplete;
+      : !this.#isRequestComplete && !this.#isAwaitingMemory;
     if (this.#isHalfClosed && needsInput) this.#close();
     this.#updateHeaderTimer();
   }
@@ -226,13 +234,46 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       this.#requestEndMs = this.clock.nowMs();
       this.#exchange!.onRequestEnd();
       if (this.#exchange!.state === "finished") this.#exchange = null;
-    } else if (part instanceof Uint8Array) this.#exchange!.onBodyData(part);
-    else {
+    } else if (part instanceof Uint8Array) {
+      this.#exchange!.onBodyData(part);
+      this.#bodyBytes += part.length;
+      if (this.#bodyBytes > LARGE_BODY_BYTES) this.#onLargeBody(this.#exchange!);
+    } else {
+      this.#bodyBytes = 0;
       this.#isRequestComplete = false;
       this.#exchange = new Http1Exchange(this, part);
       if (part.expectsContinue) this.#stream.write(CONTINUE);
       this.#options.handler.http(this.#exchange);
     }
+  }
+
+  #onLargeBody(exchange: Http1Exchange): void {
+    if (this.#largeRequest !== null) return this.#largeRequest.received(this.#bodyBytes);
+    const { largeRequests } = this.#options;
+    // After the response, the rest of the body is discarded.
+    if (largeRequests === undefined || exchange.state === "finished") return;
+    // A chunked body has no announced size.
+    const bytes = Number(exchange.header("content-length")) || VALUE_BYTES_MAX;
+    const { request, isWaiting } = largeRequests.enqueue(bytes, (rejection) => {
+      if (rejection !== null) exchange.refuse(rejection);
+      this.#endMemoryWait();
+    });
+    this.#largeRequest = request;
+    this.#isAwaitingMemory = isWaiting;
+    if (isWaiting) this.#stream.pause();
+  }
+
+  #releaseLargeRequest(): void {
+    this.#largeRequest?.release();
+    this.#largeRequest = null;
+    this.#endMemoryWait();
+  }
+
+  #endMemoryWait(): void {
+    if (!this.#isAwaitingMemory || this.#isClosed) return;
+    this.#isAwaitingMemory = false;
+    if (!this.#isWriteBufferFull) this.#stream.resume();
+    this.clock.defer(() => this.#read());
   }
 
   /** Repeats, because a handler can mark its request as endless at any time. */
@@ -283,7 +324,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       return;
     }
     this.#isWriteBufferFull = false;
-    this.#stream.resume();
+    if (!this.#isAwaitingMemory) this.#stream.resume();
     this.#exchange?.drained();
     this.#read();
   }
@@ -302,6 +343,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #finishClose(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#releaseLargeRequest();
     this.#updateHeaderTimer();
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {
       if (timer !== null) this.#options.clock.clearTimer(timer);

@@ -4,7 +4,7 @@
  * @module
  */
 import { toBytes } from "../../../../base/checks.ts";
-import { WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
+import { VALUE_BYTES_MAX, WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
 import type { ExchangeListener, HttpExchange, ResponseBody } from "../calls.ts";
 import { bodyChunks, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
@@ -49,6 +49,11 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
 
   listen(listener: ExchangeListener): void {
     this.#listener = listener;
+  }
+
+  override get expectedBytes(): number {
+    const bytes = this.heldBytes + this.remainingBodyBytes;
+    return bytes === Infinity ? VALUE_BYTES_MAX : bytes;
   }
 
   override onBodyData(bytes: Uint8Array, start: number, end: number): void {

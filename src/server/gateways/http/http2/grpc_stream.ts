@@ -71,6 +71,10 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.finishAfterQueue();
   }
 
+  override get expectedBytes(): number {
+    return this.#reader?.announcedBytes ?? 0;
+  }
+
   override onBodyData(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start - MESSAGE_HEADER_BYTES;
     const isSingle = this.#reader === null && length >= 0 && bytes[start] === 0 &&

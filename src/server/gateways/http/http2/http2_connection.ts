@@ -27,6 +27,7 @@ import {
   UNREAD_MS_MAX,
 } from "../../../../base/limits.ts";
 import type { LimitName } from "../../../../core/observability/limit_reports.ts";
+import { LARGE_BODY_BYTES } from "../../../node/port/large_requests.ts";
 import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { HALF_CLOSED } from "../exchange.ts";
@@ -324,6 +325,19 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       stream.onBodyData(frame.bytes, frame.start, frame.end);
     }
     if (isEnd) this.#requestEnded(stream);
+    else if (stream.heldBytes > LARGE_BODY_BYTES) this.#onLargeBody(stream);
+  }
+
+  #onLargeBody(stream: Http2Stream): void {
+    if (stream.largeRequest !== null) return stream.largeRequest.received(stream.heldBytes);
+    const { largeRequests } = this.#options;
+    const bytes = stream.expectedBytes;
+    if (largeRequests === undefined || stream.isResponseFinished || bytes <= LARGE_BODY_BYTES) {
+      return;
+    }
+    const admitted = largeRequests.admit(bytes);
+    if (typeof admitted === "string") stream.refuse(GRPC_STATUS.resourceExhausted, admitted);
+    else stream.largeRequest = admitted;
   }
 
   #onHeaders(frame: Frame): void {
@@ -503,6 +517,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #removeStream(stream: Http2Stream): void {
     this.#streams.delete(stream);
+    stream.largeRequest?.release();
     this.sender.forget(stream);
     this.#flow.forget(stream);
   }

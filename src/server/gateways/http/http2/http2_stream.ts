@@ -7,6 +7,7 @@
 import { RequestWindow } from "../../../../base/collections/request_window.ts";
 import { UNREAD_MS_MAX, WATCH_UNREAD_BYTES_MAX } from "../../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import type { LargeRequest } from "../../../node/port/large_requests.ts";
 import type { HttpClient } from "../calls.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import type { HeaderList } from "./header_reader.ts";
@@ -50,6 +51,8 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   windowBytes = FIRST_WINDOW_BYTES;
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
+  /** Set after the node has admitted a large body. */
+  largeRequest: LargeRequest | null = null;
   hasRequestEnded = false;
   /** True if the handler has received a gRPC message. */
   hasMessage = false;
@@ -117,6 +120,8 @@ export abstract class Http2Stream implements SendState, ReceiveState {
     else this.owner.releaseBuffered(this);
   }
 
+  /** The expected size of the message or body that is arriving. */
+  abstract get expectedBytes(): number;
   /** The buffer is never modified afterwards. */
   abstract onBodyData(bytes: Uint8Array, start: number, end: number): void;
   abstract onRequestEnd(): void;

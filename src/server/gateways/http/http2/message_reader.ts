@@ -39,6 +39,12 @@ export class MessageReader {
     return this.#partialBytes;
   }
 
+  /** The size in the prefix of the incomplete message, or 0. */
+  get announcedBytes(): number {
+    const hasPrefix = this.#partialBytes >= MESSAGE_HEADER_BYTES;
+    return hasPrefix ? getUint32BigEndian(this.#partialMessage, 1) : 0;
+  }
+
   /** Call this only after `next` has returned null. */
   push(bytes: Uint8Array, start: number, end: number): void {
     this.#inputChunk = bytes;
