@@ -107,6 +107,8 @@ export const NOTE_CODES = [
   "sql_damaged",
   /** A server has a higher leader priority than the leader, but waits or declines. */
   "leader_preferred",
+  /** The node and the processes that share its memory limit use most of that limit. */
+  "memory_low",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;
@@ -121,6 +123,7 @@ export type NoteCode = typeof NOTE_CODES[number];
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "field_missing",
   "leader_preferred",
+  "memory_low",
   "state_replaced",
   "work_unresolved",
 ];
@@ -128,4 +131,6 @@ export const INFO_NOTE_CODES: readonly NoteCode[] = [
 export interface Note {
   readonly code: NoteCode;
   readonly message: string;
+  /** Raises the severity of a note in `INFO_NOTE_CODES` to `warning`. */
+  readonly isWarning?: boolean;
 }

@@ -54,6 +54,7 @@ const NON_BLOCKING: readonly FindingCode[] = [
   "sql_extensions_differ",
   "leader_not_archiving",
   "backup_key",
+  "memory_low",
   // No wait can bring the lost writes back.
   "restore_incomplete",
 ];

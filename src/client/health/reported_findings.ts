@@ -122,12 +122,11 @@ function findingsFromStatusNotes(
     earlier.some((other) => other.forkedClusterIds?.includes(forkedClusterIds[at]!))
   );
   return notes.filter((note) => !SKIPPED_NOTES.includes(note.code) && !repeatedForks.includes(note))
-    .map(({ code, message }) =>
-      finding(code, `node ${nodeId}: ${message}`, {
-        nodes: [nodeId],
-        actions: actionsFor(code, nodeId),
-      })
-    );
+    .map(({ code, message, isWarning }): HealthFinding => {
+      const details = { nodes: [nodeId], actions: actionsFor(code, nodeId) };
+      const found = finding(code, `node ${nodeId}: ${message}`, details);
+      return isWarning ? { ...found, severity: "warning" } : found;
+    });
 }
 
 /** Returns the problems that the leader reports about servers whose own status is not available. */

@@ -251,6 +251,17 @@ export function quotaFix(bytesToFree: number): Words[] {
   ];
 }
 
+/** Advice for a write that the leader has no memory for. */
+export const MEMORY_FIX: readonly Words[] = [
+  "raise the memory limit of every node",
+  "or delete unused keys",
+  {
+    program:
+      "the history retains deleted values; to free them: compactHistory() of a KeyValueClient",
+    command: "the history retains deleted values; to free them: raft history compact REVISION",
+  },
+];
+
 /** Advice for a result that does not come from the key-value store. */
 export const OTHER_MACHINE_FIX: Words = {
   program: "if the cluster runs a custom state machine, use propose() and query() of the client",

@@ -42,6 +42,8 @@ export interface Store {
   readonly capacity: Hooks<"shortage" | "grantsLease" | "hasLease">;
   /** Returns true for a command that a full quota would reject. Null if the store cannot tell. */
   readonly addsData: ((command: Uint8Array) => boolean) | null;
+  /** Lets the node stop the growth of the keys at its memory limit. */
+  readonly memory: StoreMemory | null;
   /** Keeps the state across restarts. */
   readonly files: PersistentStateMachine | null;
   /** Returns the delay between the first unsaved entry and the periodic save of `files`. */
@@ -82,6 +84,20 @@ export interface Store {
   readonly access: MachineAccess | null;
 }
 
+export interface StoreMemory {
+  /** Returns the size of the current data, as the quota counts it. */
+  bytes(): number;
+  /** Returns how much the history can still grow. */
+  freeHistoryBytes(): number;
+  /**
+   * Returns how many bytes a command can add. The small writes that keep locks and existing keys
+   * usable count as 0. With `isStrict`, fewer writes are exempt.
+   */
+  growth(command: Uint8Array, isStrict: boolean): number;
+  /** Frees some memory of deleted data, without changing the state. Returns false if it is done. */
+  reclaimSome(): boolean;
+}
+
 export const DEFAULT_PARTS: Omit<Store, "kind" | "machine"> = {
   slices: {
     appliesInParts: false,
@@ -106,6 +122,7 @@ export const DEFAULT_PARTS: Omit<Store, "kind" | "machine"> = {
   },
   capacity: { shortage: () => null, grantsLease: () => false, hasLease: () => false },
   addsData: null,
+  memory: null,
   files: null,
   saveIntervalMs: () => STATE_SAVE_INTERVAL_MS,
   keys: null,

@@ -44,6 +44,8 @@ import {
 } from "../../core/state_machine/leader_service.ts";
 import type { Store } from "../../core/state_machine/store.ts";
 import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
+import { GarbageCollector } from "./garbage_collector.ts";
+import { KeyMemory } from "./key_memory.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { LeaderPriorities } from "./leadership/leader_priorities.ts";
 import { OwnCandidacy } from "./leadership/own_candidacy.ts";
@@ -52,8 +54,10 @@ import { CloneAlarm } from "./peers/clone_alarm.ts";
 import { OwnProcess } from "./peers/own_process.ts";
 import { PeerProcesses } from "./peers/peer_processes.ts";
 import { PeerService } from "./peers/peer_service.ts";
+import { REQUEST_COPIES } from "./port/large_requests.ts";
 import { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { CatchUp } from "./status/catch_up.ts";
+import { MemoryWatch } from "./status/memory_watch.ts";
 import { watchMissingFields } from "./status/missing_fields.ts";
 import { QuotaWatch } from "./status/quota_watch.ts";
 import { nodeStatus, type StatusSource } from "./status/raft_status.ts";
@@ -236,6 +240,7 @@ function createClientParts(
   });
   // A rank is the priority of a connection when the port reaches its connection limit.
   port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
+  if (store.calls !== null) port.memory.largeRequests.copies = REQUEST_COPIES.sql;
   // An operator ends a fork by retiring (permanently stopping) the nodes of one cluster. This
   // records the retirement, and reports it to the other cluster.
   const record = (): Promise<void> => deps.history.retireOwnCluster(deps.forkWatch.otherAddresses);
@@ -348,6 +353,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.members,
     deps.configuredPeers,
     keyValueStore === null ? {} : new QuotaWatch(deps, keyValueStore),
+    watchMemory(deps),
     gate.store.calls ?? {},
     deps.replacement,
     acceptanceWatch,
@@ -363,4 +369,17 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
   const status = (): RaftStatus => nodeStatus({ ...deps, sources, witnessWatch, keptFolders });
   const witnessWatch = new WitnessWatch({ ...deps, status });
   return { readyWaiters, usageMeter, catchUp, acceptanceWatch, witnessWatch, keptFolders, status };
+}
+
+function watchMemory(deps: Deps): StatusSource {
+  const { runtime: { memory }, machine: { gate }, clock, options, port } = deps;
+  if (memory === undefined) return {};
+  // An embedded node shares its memory with an application, so it never rejects keys.
+  const isEmbedded = options.commandLine === undefined;
+  if (isEmbedded) return new MemoryWatch({ ...deps, memory, keyMemory: null });
+  const collector = port.memory.largeRequests.collector = new GarbageCollector(clock, memory);
+  const store = gate.store.memory;
+  const keyMemory = store && new KeyMemory({ ...deps, memory, collector, store });
+  if (keyMemory !== null) gate.memoryRefusal = (command) => keyMemory.refusal(command);
+  return new MemoryWatch({ ...deps, memory, keyMemory });
 }

@@ -203,7 +203,7 @@ export class SqlWithKeys extends SqlMachine {
   #withKeyParts(sql: BuiltInParts): BuiltInParts {
     const keys = this.#keys;
     const liveSql = new LiveSql(this);
-    const addsKeys = builtInParts(keys)?.addsData;
+    const { addsData: addsKeys, memory = null } = builtInParts(keys)!;
     return {
       ...sql,
       original: { ...sql.original!, slices: this.#createSlices() },
@@ -233,6 +233,10 @@ export class SqlWithKeys extends SqlMachine {
         },
       },
       addsData: (command) => !hasSqlMagic(command) && addsKeys?.(command) === true,
+      memory: memory && {
+        ...memory,
+        growth: (command, isStrict) => hasSqlMagic(command) ? 0 : memory.growth(command, isStrict),
+      },
       // The quota and the leases belong to the keys, so they do not concern page changes.
       capacity: {
         shortage: (command) => hasSqlMagic(command) ? null : keys.shortage(command),

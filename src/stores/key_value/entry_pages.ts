@@ -168,6 +168,13 @@ export class EntryPages {
     this.#pinCount -= 1;
   }
 
+  /** Performs some deferred frees. Returns false if none is possible. */
+  freeSomeUnpinned(): boolean {
+    if (this.#deferredFrees.length === 0 || this.#pinCount > 0) return false;
+    this.#freeSomeDeferred();
+    return true;
+  }
+
   /** Initializes only the key and value lengths. */
   allocate(keyBytes: number, valueBytes: number): EntryId {
     if (this.#deferredFrees.length > 0 && this.#pinCount === 0) this.#freeSomeDeferred();

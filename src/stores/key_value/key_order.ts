@@ -22,6 +22,8 @@ const UNSORTED_FEW = 64;
 const BATCH_SIZE = 64;
 /** The entries that each level merges per new run: enough to keep up with insertions. */
 const STEP = 2 * UNSORTED_MAX;
+/** `dropSomeRemoved` rewrites all runs, which is not worthwhile for less memory than this. */
+const DEAD_BYTES_MIN = 1024 * 1024;
 
 interface MergeLevel {
   /** The completed runs, oldest first. */
@@ -41,6 +43,8 @@ export class KeyOrder {
   /** Includes removed entries. */
   #count = 0;
   #deadCount = 0;
+  /** The size of the keys and values of the removed entries. */
+  #deadBytes = 0;
   #recentRemovals = 0;
   /** The run that `addSorted` is filling. */
   #reservedRun: KeyRun = EMPTY_RUN;
@@ -82,8 +86,17 @@ export class KeyOrder {
   remove(id: EntryId): void {
     this.#pages.markDead(id);
     this.#deadCount += 1;
+    this.#deadBytes += this.#pages.contentBytes(id);
     this.#recentRemovals += 1;
     if (this.#recentRemovals >= UNSORTED_MAX) this.#advanceMerges();
+  }
+
+  /** Does one step of dropping the removed entries early. Returns false if few are left. */
+  dropSomeRemoved(): boolean {
+    if (this.#deadBytes < DEAD_BYTES_MIN) return false;
+    this.#sortBufferedKeys();
+    this.#advanceMerges(true);
+    return true;
   }
 
   /** The runs may still contain removed entries. */
@@ -103,7 +116,10 @@ export class KeyOrder {
   }
 
   #releaseDeadEntries(ids: readonly EntryId[]): void {
-    for (const id of ids) this.#pages.release(id);
+    for (const id of ids) {
+      this.#deadBytes -= this.#pages.contentBytes(id);
+      this.#pages.release(id);
+    }
     this.#count -= ids.length;
     this.#deadCount -= ids.length;
   }
@@ -115,21 +131,20 @@ export class KeyOrder {
     if (run.count > 0) this.#levels[level]!.sortedRuns.push(run);
   }
 
-  #advanceMerges(): void {
+  #advanceMerges(rewritesSingleRuns: boolean = 2 * this.#deadCount > this.#count): void {
     this.#recentRemovals = 0;
-    const isHalfDead = 2 * this.#deadCount > this.#count;
     for (let at = 0; at < this.#levels.length; at += 1) {
       const level = this.#levels[at]!;
-      if (level.merge === null) this.#maybeBeginMerge(level, isHalfDead);
+      if (level.merge === null) this.#maybeBeginMerge(level, rewritesSingleRuns);
       if (level.merge === null) continue;
       level.merge.step(STEP, this.#deadCount > 0);
       if (level.merge.isDone) this.#completeMerge(at);
     }
   }
 
-  #maybeBeginMerge(level: MergeLevel, isHalfDead: boolean): void {
+  #maybeBeginMerge(level: MergeLevel, rewritesSingleRuns: boolean): void {
     const [first, second] = level.sortedRuns;
-    if (first === undefined || (second === undefined && !isHalfDead)) return;
+    if (first === undefined || (second === undefined && !rewritesSingleRuns)) return;
     level.mergingRunCount = second === undefined ? 1 : 2;
     level.merge = new RunMerge(this.#pages, first, second ?? EMPTY_RUN);
   }

@@ -76,6 +76,7 @@ import { accessFault, encodeSettings, KeyValueSettings } from "./key_value_setti
 import { runKeyValueQuery } from "./key_value_queries.ts";
 import {
   addsData,
+  memoryGrowth,
   quotaRefusal,
   type QuotaState,
   quotaState,
@@ -155,6 +156,15 @@ export class KeyValueStore implements HookedStateMachine {
       keys: this,
       prefetch: prototype.prepare.bind(this),
       addsData: (command) => addsData(this.#data, command),
+      memory: {
+        bytes: () => storeBytes(this.#data),
+        freeHistoryBytes: () => {
+          const { bounds, bytes } = this.#data.table.history;
+          return Math.max(0, bounds.bytesMax - bytes);
+        },
+        growth: (command, isStrict) => memoryGrowth(this.#data, command, isStrict),
+        reclaimSome: () => this.#remainingWork === null && this.#data.table.reclaimSome(),
+      },
     };
     if (isOriginal) return { ...parts, original };
     // A subclass may hide a hook with an unrelated field. The store's own hook then applies.

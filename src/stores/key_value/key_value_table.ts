@@ -252,6 +252,15 @@ export class KeyValueTable {
     else this.#keyOrder.remove(id);
   }
 
+  /**
+   * Frees some entries that are no longer needed, and returns false if there are no more. Otherwise
+   * only later writes free them. Call it between commands.
+   */
+  reclaimSome(): boolean {
+    const isHistoryDone = this.history.giveBack().next().done === true;
+    return !isHistoryDone || this.#keyOrder.dropSomeRemoved() || this.#pages.freeSomeUnpinned();
+  }
+
   /** Only allowed without a history, because the history must record each deleted key. */
   clear(): void {
     assert(!this.history.isOn, "tried to clear the table while its history is active");

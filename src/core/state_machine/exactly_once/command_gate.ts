@@ -429,13 +429,16 @@ export class CommandGate {
     return asMethod(this.#machine.refusal) ? this.#machineRefusal(command) : null;
   }
 
+  /** The node sets this if it limits the memory of the store. Only `capacityError` may call it. */
+  memoryRefusal: (command: Uint8Array) => RefusedError | null = () => null;
+
   /**
    * Returns an error if the state machine has no capacity for the command. A retry of an applied
    * command always passes, because it writes nothing.
    */
   capacityError(id: Uint8Array, command: Uint8Array): RefusedError | null {
     if (isSessionControl(id)) return null;
-    const shortage = this.store.capacity.shortage(command);
+    const shortage = this.store.capacity.shortage(command) ?? this.memoryRefusal(command);
     return shortage === null || this.hasResult(id) ? null : shortage;
   }
 

@@ -12,8 +12,8 @@ const LABELED_CODES = ["other_cluster", "other_cluster_fix", "other_cluster_susp
 
 type NoteFields = Pick<NodeStatus, "notes" | "noteCodes" | "warnings">;
 
-function isInfo({ code }: Note): boolean {
-  return INFO_NOTE_CODES.includes(code);
+function isInfo({ code, isWarning }: Note): boolean {
+  return INFO_NOTE_CODES.includes(code) && !isWarning;
 }
 
 /**
@@ -22,7 +22,8 @@ function isInfo({ code }: Note): boolean {
  */
 export function notesOf({ notes, noteCodes = [], warnings = [] }: NoteFields): Note[] {
   const problems = notes.filter((message) => !warnings.includes(message))
-    .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
+    .map((message, at): Note => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }))
+    .map((note) => note.code === "memory_low" ? { ...note, isWarning: true } : note);
   const infos = warnings
     .map((message, at): Note => ({ code: noteCodes[problems.length + at] ?? "other", message }));
   return [...problems, ...infos.filter(isInfo)];

@@ -1,0 +1,196 @@
+/** Simulated clusters whose nodes have different and changing memory limits. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { RefusedError } from "../../../src/base/errors.ts";
+import { checkClusterHealth } from "../../../src/client/health/check_health.ts";
+import { blocksDeployment } from "../../../src/client/health/finding.ts";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { acquireLock } from "../../../src/client/recipes/lock.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { Prng } from "../../../src/tools/simulator/prng.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
+import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
+import { SEED } from "../../kit/slice.ts";
+
+/** With this limit, the reserves start at 8 and 20 MiB, and a store of 7 MiB counts as large. */
+const LIMIT_BYTES = 56 * MIB;
+const VALUE = new Uint8Array(MIB / 2);
+
+class MemoryWorld extends ClusterWorld {
+  readonly #stores: Map<number, KeyValueStore>;
+
+  constructor(nodeCount: number, seed = 1) {
+    const stores = new Map<number, KeyValueStore>();
+    super(seed, {
+      nodeCount,
+      createMachine: (id) => stores.set(id, new KeyValueStore()).get(id)!,
+      // Like a real allocator, this one does not return the memory of deleted keys.
+      memoryOf: (id) => {
+        let peakBytes = 0;
+        const liveBytes = () =>
+          peakBytes = Math.max(peakBytes, stores.get(id)?.quota.usedBytes ?? 0);
+        return Object.assign(new ManualMemory(LIMIT_BYTES), { liveBytes });
+      },
+    });
+    this.#stores = stores;
+  }
+
+  static async open(nodeCount = 1, seed = 1) {
+    const world = new MemoryWorld(nodeCount, seed);
+    await world.until(() => world.cluster.leader !== null);
+    const leader = world.cluster.leader!;
+    const store = new KeyValueClient(leader.running!.raft);
+    const put = (key: string, value: Uint8Array = VALUE) => world.accepts(store.put(key, value));
+    /** Returns the number of accepted keys, up to 12 MiB. */
+    const fill = async (prefix = "key"): Promise<number> => {
+      let count = 0;
+      while (count < 24 && await put(`${prefix}/${count}`)) count += 1;
+      return count;
+    };
+    return { world, leader, store, put, fill, memory: memoryOf(leader) };
+  }
+
+  get hashes(): unknown[] {
+    return [...this.#stores.values()].map((store) => store.stateHash().value);
+  }
+
+  async accepts(request: Promise<unknown>): Promise<boolean> {
+    const outcome = await this.outcomeOf(request);
+    if (!(outcome instanceof Error)) return true;
+    assert.ok(outcome instanceof RefusedError && outcome.lacks === "room", String(outcome));
+    return false;
+  }
+
+  /** Returns the code, the severity and the effect on a deployment of each finding about a store. */
+  async findings(): Promise<unknown[]> {
+    await this.pass(1_500);
+    const { running, machine } = this.cluster.leader!;
+    const options = { clock: machine.runtime!.clock, timeoutMs: 5_000 };
+    const { findings } = await this.settle(checkClusterHealth(running!.raft.client, options));
+    return findings.filter(({ code }) => code !== "single_voter")
+      .map((one) => [one.code, one.severity, blocksDeployment(one)]);
+  }
+}
+
+function memoryOf({ machine }: SimulatedNode): ManualMemory {
+  return machine.memory as ManualMemory;
+}
+
+describe("A leader near its memory limit", () => {
+  it("refuses new keys, and accepts as many again after a deletion", async () => {
+    const { world, store, fill } = await MemoryWorld.open();
+    assert.equal(await fill(), 16);
+    const error = await world.outcomeOf(store.put("small", "")) as RefusedError;
+    assert.match(error.message, /56MiB/);
+    assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
+    for (const key of ["key/0", "key/1"]) await world.settle(store.delete(key));
+    assert.equal(await fill("new"), 2);
+  });
+
+  it("grants and renews a lock, and accepts overwrites that add at most 64 bytes", async () => {
+    const { world, leader, store, put, fill } = await MemoryWorld.open();
+    await fill();
+    const runtime = leader.machine.runtime!;
+    const lock = await world.settle(acquireLock(store, "lock", { ttlMs: 3_000, runtime }));
+    const lifetime = { type: "lease", leaseId: lock.leaseId } as const;
+    await world.pass(10_000);
+    assert.equal(await put("small", Uint8Array.of(1)), false);
+    assert.equal(await world.accepts(store.put("leased", VALUE, { lifetime })), false);
+    assert.equal(await put("key/0", new Uint8Array(VALUE.length + 64)), true);
+    assert.equal(await put("key/1", new Uint8Array(VALUE.length + 65)), false);
+    assert.equal(lock.lost.aborted, false);
+    await world.settle(lock.release());
+  });
+
+  it("lets neither freed space nor the history grow inside the last reserve", async () => {
+    const { world, store, put, fill, memory } = await MemoryWorld.open();
+    await fill();
+    await world.settle(store.delete("key/0"));
+    const { id: leaseId } = await world.settle(store.grantLease(60_000));
+    memory.liveBytes = () => 40 * MIB;
+    await world.pass(1_000);
+    assert.deepEqual([await put("key/0"), await put("key/1")], [false, false]);
+    assert.equal(await world.accepts(store.keepLeaseAlive(leaseId)), true);
+    assert.equal(await world.accepts(store.delete("key/1")), true);
+  });
+
+  it("collects garbage before it refuses a key", async () => {
+    const { put, fill, memory, world } = await MemoryWorld.open();
+    await fill();
+    memory.limitBytes += 4 * MIB;
+    await world.pass(1_000);
+    memory.garbageBytes = 20 * MIB;
+    assert.deepEqual([await put("more"), memory.garbageBytes], [true, 0]);
+  });
+
+  it("accepts keys again after the limit is raised", async () => {
+    const { world, put, fill, memory } = await MemoryWorld.open();
+    await fill();
+    memory.limitBytes *= 2;
+    assert.equal(await put("more"), true);
+    await world.pass(10_000);
+    assert.deepEqual(await world.findings(), []);
+  });
+
+  it("only reports the shortage if other processes cause it, or if there is swap", async () => {
+    for (const hasSwap of [false, true]) {
+      const { world, fill, memory } = await MemoryWorld.open();
+      if (hasSwap) Object.assign(memory, { hasSwap, liveBytes: () => 50 * MIB });
+      else memory.otherProcessBytes = 40 * MIB;
+      assert.equal(await fill(), 24);
+      assert.deepEqual(await world.findings(), [["memory_low", "info", false]]);
+    }
+  });
+
+  it("does not blame a small store", async () => {
+    const { put, memory } = await MemoryWorld.open();
+    memory.liveBytes = () => 50 * MIB;
+    assert.deepEqual([await put("key"), await put("other")], [true, true]);
+  });
+});
+
+describe("A cluster with memory limits", () => {
+  it("reads no gauge for each write far from the limit", async () => {
+    const { world, store, memory } = await MemoryWorld.open();
+    memory.limitBytes = 1024 * MIB;
+    await world.pass(2_000);
+    const { readCount } = memory;
+    await world.settle(Promise.all(Array.from({ length: 200 }, (_, at) => store.put(`${at}`, ""))));
+    assert.ok(memory.readCount - readCount <= 1);
+  });
+
+  it("applies every write on a smaller follower", async () => {
+    const { world, leader, fill, memory } = await MemoryWorld.open(3);
+    memory.limitBytes = 1024 * MIB;
+    for (const node of world.others(leader)) memoryOf(node).limitBytes = 16 * MIB;
+    assert.equal(await fill(), 24);
+    const note = ["memory_low", "info", false];
+    assert.deepEqual(await world.findings(), [note, note]);
+    assert.equal(new Set(world.hashes).size, 1);
+  });
+
+  it("keeps equal state hashes while the limits, the leader and the keys change", async () => {
+    const { world } = await MemoryWorld.open(3, SEED);
+    const prng = new Prng(SEED);
+    const store = world.storeAt(world.node(1));
+    const outcomes = new Set<boolean>();
+    for (let step = 0; step < 120; step += 1) {
+      const node = prng.pick(world.cluster.nodes);
+      memoryOf(node).limitBytes = prng.pick([16, 24, 56, 56, 1024]) * MIB;
+      if (step % 30 === 29) {
+        await world.outcomeOf(node.running!.raft.transferLeadership({ target: node.id }));
+      }
+      // Without a history, the servers free deleted entries early, each at its own time.
+      if (step === 60) await world.settle(store.keepHistory({ changesMax: 1, bytesMax: MIB }));
+      const key = `key/${prng.range(0, 40)}`;
+      if (prng.chance(0.2)) await world.settle(store.delete(key));
+      else outcomes.add(await world.accepts(store.put(key, VALUE.subarray(prng.range(0, 9_000)))));
+      await world.pass(prng.range(0, 200));
+    }
+    await world.pass(2_000);
+    assert.equal(outcomes.size, 2);
+    assert.equal(new Set(world.hashes).size, 1);
+    assert.deepEqual(world.cluster.alarms, []);
+  });
+});
