@@ -247,6 +247,16 @@ groups:
             Every write waits for a disk sync. Move the data directory to a dedicated or faster
             disk. Until then, "raft drain" temporarily removes the vote of this node.
 
+      - alert: RaftMemoryLow
+        expr: raft_memory_used_bytes / raft_memory_limit_bytes > 0.7
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
+          description: >-
+            Near the limit, the node rejects new keys and large requests, and typed state can end
+            it. Raise the memory limit of every node, or reduce the data or the load.
+
       - alert: RaftLimitRefusals
         expr: increase(raft_limit_refusals_total[15m]) > 0
         labels: { severity: warning }

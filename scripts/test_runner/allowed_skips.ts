@@ -50,6 +50,11 @@ const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     reason: /^(?:|needs a mount of XFS or btrfs)$/,
   },
   {
+    why: "Only test:all runs these tests, and they need root and version 1 of control groups.",
+    file: /^tests\/e2e\/memory_limit_test\.ts$/,
+    reason: /^(?:|needs a memory control group of version 1)$/,
+  },
+  {
     why: "GitHub does not run jobs as root, and a container may have no loop devices.",
     reason: /^needs (?:root|permission to mount a disk)$/,
   },
