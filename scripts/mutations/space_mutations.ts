@@ -92,7 +92,7 @@ export const spaceMutations: readonly Mutation[] = [
   {
     name: "space_follower_not_heard",
     fault: "The leader ignores that its followers are overdrawn.",
-    simulator: "sqlSpace",
+    simulator: "keysSpace",
     file: "src/server/node/node_parts.ts",
     find: "isOverdrawn: driver()?.diskSpace.isOverdrawn,",
     replace: "",

@@ -70,6 +70,7 @@ async function firstFailure(writes: readonly Promise<unknown>[]): Promise<string
 }
 
 export class KeysWorkload extends EntryWorkload {
+  readonly canAlwaysDelete = true;
   readonly #keys = new KeyValueClient(this.cluster.client);
 
   constructor(cluster: SmallCluster) {

@@ -18,6 +18,7 @@ import { type Workload, type Write, WRITE_BYTES } from "./workload.ts";
 
 const STEPS = 6;
 const LARGE_DISK_BYTES = 2_000 * MIB;
+const MARGIN_BYTES = 64 * MIB;
 const WAIT_MS_MAX = 15_000;
 /** The longest delay after a failed snapshot. */
 const RETRY_MS_MAX = 60_000;
@@ -205,7 +206,10 @@ class DiskSpaceRun {
   async #crowd(): Promise<void> {
     const cluster = this.#cluster;
     const { prng, servers } = cluster;
-    const crowded = prng.chance(0.7) ? servers : [prng.pick(servers)];
+    let crowded = prng.chance(0.7) ? servers : [prng.pick(servers)];
+    // The leader then learns of the shortage only from its followers.
+    const sparesLeader = crowded.length > 1 && this.#workload.canAlwaysDelete && prng.chance(0.5);
+    if (sparesLeader) crowded = servers.filter((server) => server !== cluster.leader);
     const share = prng.pick([0.3, 2 / 3, 2 / 3, 1]);
     for (const server of crowded) await cluster.crowd(server, share);
     for (let count = prng.range(2, 20); count > 0; count -= 1) {
@@ -213,6 +217,10 @@ class DiskSpaceRun {
       if (failure === null) continue;
       const isExcused = crowded.some((server) => this.#mustStopWriting(server));
       assert.ok(isExcused, `Needless rejection: ${failure}`);
+      if (this.#workload.canAlwaysDelete && !crowded.some(isNearlyFull)) {
+        const deletionFailure = await this.#repeat(() => this.#workload.delete());
+        assert.ok(deletionFailure === null, `Blocked deletion: ${deletionFailure}`);
+      }
       break;
     }
     for (const server of crowded) await cluster.crowd(server, 0);
@@ -239,13 +247,11 @@ class DiskSpaceRun {
 
   /** True if the disk is nearly full, or would soon lack a snapshot's space without other files. */
   #mustStopWriting(server: Server): boolean {
-    const { disk } = server.host;
-    const marginBytes = 64 * MIB;
     const unnoticedDeletion = this.#workload.hasUnknownSize
       ? Math.max(0, this.#snapshotBytes(server) - this.#workload.neededBytes(server))
       : 0;
-    return disk.usedBytes + marginBytes > disk.faults.capacityBytes ||
-      this.#missingBytes(server) + unnoticedDeletion + marginBytes > 0;
+    return isNearlyFull(server) ||
+      this.#missingBytes(server) + unnoticedDeletion + MARGIN_BYTES > 0;
   }
 
   /** The application keeps writing. If a snapshot no longer fits, the operator follows the advice. */
@@ -286,4 +292,8 @@ class DiskSpaceRun {
     const [result] = await Promise.all([step.finally(() => isDone = true), retry(), retry()]);
     return result;
   }
+}
+
+function isNearlyFull({ host: { disk } }: Server): boolean {
+  return disk.usedBytes + MARGIN_BYTES > disk.faults.capacityBytes;
 }

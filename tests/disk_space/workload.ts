@@ -13,6 +13,8 @@ export interface Workload {
   readonly fullness: number;
   /** True if the store does not estimate the size of its snapshot. */
   readonly hasUnknownSize?: boolean;
+  /** True if a deletion needs so little space that it works whenever writes are only restricted. */
+  readonly canAlwaysDelete?: boolean;
   grow: Write;
   /** Does not grow the state. */
   update: Write;
