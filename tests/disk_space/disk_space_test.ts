@@ -17,9 +17,12 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
  */
 const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118];
 
+/** A restarted follower filled its log while it replayed, and its state then outgrew the reserve. */
+const KEPT_KEY_SEEDS = [41040];
+
 const SEEDS = {
   sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf(KEPT_SQL_SEEDS)],
-  keys: seedsOf(ENTRY_SPACE_SEEDS),
+  keys: [...seedsOf(ENTRY_SPACE_SEEDS), ...shardOf(KEPT_KEY_SEEDS)],
   typed: seedsOf(ENTRY_SPACE_SEEDS),
 };
 

@@ -58,6 +58,8 @@ export class DiskSpace {
   #isLow = false;
   /** The space that the log leaves for scratch to grow into. */
   #scratchMarginBytes: number;
+  /** The space that the log leaves because the entries that wait to be applied may add state. */
+  #backlogBytes = 0;
   /** The last value that the log has received, or -1 before the first. */
   #reserveBytes = -1;
   /** The applied bytes and the size of the state at which the last checks became due. */
@@ -213,12 +215,13 @@ export class DiskSpace {
   /** While a change shrinks the database, the next snapshot counts at the new size. */
   get #usualReserveBytes(): number {
     const taker = this.#driver.snapshotTaker;
+    const marginBytes = this.#scratchMarginBytes + this.#backlogBytes;
     if (taker.running !== null) {
       const leftBytes = Math.max(0, taker.running.bytes - taker.running.writtenBytes);
-      return leftBytes + this.#followingSnapshotGrowth + this.#scratchMarginBytes;
+      return leftBytes + this.#followingSnapshotGrowth + marginBytes;
     }
     return this.#options.gate.store.database?.shrinkTargetBytes ??
-      taker.nextBytes(this.#plan.marginBytes) + this.#scratchMarginBytes;
+      taker.nextBytes(this.#plan.marginBytes) + marginBytes;
   }
 
   /** The following snapshot needs this much more than the deletion of the stored one frees. */
@@ -339,6 +342,7 @@ export class DiskSpace {
       const keptScratchBytes = plan.releasesScratch ? 0 : sizes.scratchBytes;
       this.#scratchMarginBytes = Math.max(0, plan.marginBytes - keptScratchBytes);
     }
+    this.#backlogBytes = this.meter.backlogBytes;
     this.updateReserve();
     if (plan.releasesScratch) void this.#releaseScratch();
     if (this.#isLow && this.#shouldBeginSnapshot(plan, sizes)) taker.beginEarly();

@@ -43,6 +43,14 @@ export class SpaceMeter {
     return this.#options.snapshots.readers?.replacedBytes ?? 0;
   }
 
+  /** The size of the committed log files of which the node has not applied any entry yet. */
+  get backlogBytes(): number {
+    const { log } = this.#options;
+    if (log.bytesAfter === undefined) return 0;
+    const { appliedIndex, applyLoop: { appliableIndex } } = this.#driver;
+    return Math.max(0, log.bytesAfter(appliedIndex) - log.bytesAfter(appliableIndex));
+  }
+
   /** Returns the free space including the replaced snapshots, or Infinity if it is unknown. */
   async freeBytes(): Promise<number> {
     const freeBytes = await this.#options.snapshots.freeBytes().catch(() => null) ?? Infinity;

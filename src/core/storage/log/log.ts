@@ -140,6 +140,9 @@ export interface Log {
   /** The number of segments and their size on disk, including preallocated bytes. */
   readonly usage?: { readonly segments: number; readonly bytes: number };
 
+  /** Returns the size of the files that have only entries after `index`. */
+  bytesAfter?(index: Index): number;
+
   /**
    * Returns the lowest index to keep so that the files before the one that contains `lastIndex` use
    * at most `bytesMax`. Without this method, compaction limits only the number of entries.

@@ -182,6 +182,16 @@ export class SegmentedLog implements Log {
   }
 
   /**
+   * See {@linkcode Log.bytesAfter}.
+   *
+   * @ignore
+   */
+  bytesAfter(index: Index): number {
+    return this.#segments.filter(({ firstIndex }) => firstIndex > index)
+      .reduce((sum, { header }) => sum + header.segmentBytes, 0);
+  }
+
+  /**
    * Returns the lowest index to keep so that the segments before the one containing `lastIndex` use
    * at most `bytesMax`.
    */
