@@ -130,6 +130,20 @@ describe("a cold page cache", () => {
     assert.ok(blockedMs <= 100, `a node was blocked for ${blockedMs} ms`);
   });
 
+  it("does not make the log wait for reads of its preallocated pages", async () => {
+    const { world, leader, putKeys } = await startCluster();
+    const { machine: { disk }, dataPath } = leader;
+    disk.faults.coldReadMs = 10;
+    for (const folder of [`${dataPath}/log`, `${dataPath}/spare`]) {
+      for (const name of disk.list(folder)) disk.dropCache(`${folder}/${name}`);
+    }
+    void putKeys();
+    // The first append reads the page in which the log ends.
+    await world.pass(200);
+    const { clock } = leader.machine.runtime!;
+    assert.equal(await longestBlockMs(world, sleep(clock, 10_000)), 0);
+  });
+
   it("does not keep a leader whose reads hang on other threads", async () => {
     const { world, leader, sql, makeCold, msUntilReplaced } = await startCluster();
     await makeCold(leader, 10);

@@ -44,6 +44,9 @@ const LARGE_UNIT_BYTES = 256 * 1024;
  */
 const EVICT_FRACTION = 1 / 16;
 
+/** One block of a typical file system. */
+const ZERO_BLOCK = new Uint8Array(4096);
+
 const MEAN_UNITS = 16;
 
 interface NewSegmentOptions {
@@ -120,7 +123,7 @@ export class SegmentStore {
       segment.file.forget(0, segment.end);
       segment.cacheEvictedOffset = segment.end;
     }
-    segment.file.write(unit.parts, segment.end);
+    writeAtEnd(segment, unit, segment.end);
     segment.addUnit(unit, batches);
     this.#meanUnitBytes += (unit.bytes - this.#meanUnitBytes) / MEAN_UNITS;
     const largeBytes = Math.min(LARGE_UNIT_BYTES, this.#options.segmentBytes / 64);
@@ -146,7 +149,7 @@ export class SegmentStore {
       segment.bytesLeft >= 0,
       () => `the seal does not fit: ${segment.bytesLeft} bytes are left`,
     );
-    segment.file.write(unit.parts, segment.end);
+    writeAtEnd(segment, unit, segment.end);
     await syncFile(segment.file);
   }
 
@@ -243,7 +246,7 @@ export class SegmentStore {
     const segment = new Segment(file, { ...header, checksum: encoded.checksum });
     const staged = { segment, path, isInPlace };
     await this.#discardIfDiskFull(staged, () => {
-      file.write([encoded.bytes], 0);
+      writeAtEnd(segment, { parts: [encoded.bytes], bytes: SEGMENT_HEADER_BYTES }, 0);
       return syncFile(file);
     });
     return staged;
@@ -307,4 +310,22 @@ function damagedSegmentError({ file }: Segment, offset: number): Error {
   return new Error(
     `Cannot copy "${file.path}": the file was damaged at offset ${offset} after it was opened`,
   );
+}
+
+/**
+ * Appends to the written part of a segment. If the data reaches a new block, the zeros in the rest
+ * of that block are written again. The system would otherwise read an uncached block first, and the
+ * event loop would wait behind everything in the disk's queue.
+ */
+function writeAtEnd(
+  { file, header }: Segment,
+  { parts, bytes }: { readonly parts: readonly Uint8Array[]; readonly bytes: number },
+  start: number,
+): void {
+  const blockBytes = ZERO_BLOCK.length;
+  const end = start + bytes;
+  const blockEnd = Math.ceil(end / blockBytes) * blockBytes;
+  const isNewBlock = blockEnd - blockBytes >= start;
+  const zeroBytes = isNewBlock ? Math.min(blockEnd, header.segmentBytes) - end : 0;
+  file.write(zeroBytes > 0 ? [...parts, ZERO_BLOCK.subarray(0, zeroBytes)] : parts, start);
 }

@@ -12,8 +12,9 @@
  * A failed write-back behaves as on Linux. Each descriptor reports the error to one sync, and later
  * syncs succeed without the lost pages. Reads return the older bytes after an eviction.
  *
- * A disk can be slow in two ways. After `dropCache`, reads take `coldReadMs`, and `readNow` blocks
- * its process for that long. With `syncBytesPerMs`, each sync delays the later syncs and reads.
+ * A disk can be slow in two ways. After `dropCache`, reads take `coldReadMs`. `readNow`, and a
+ * write of a part of a page, block the process for that long. With `syncBytesPerMs`, each sync
+ * delays the later syncs and reads.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -285,6 +286,9 @@ export class SimulatedDisk {
     if (verdict instanceof Error) throw verdict;
     let end = start;
     for (const part of parts) end += part.length;
+    // The kernel must read a page before it can change only a part of it.
+    const isInColdPage = (at: number): boolean => at % PAGE_BYTES !== 0 && inode.isCold(at, 1);
+    if (isInColdPage(start) || isInColdPage(end)) this.#blockForColdRead(owner);
     const failure = this.#drawWriteError(path, end - inode.sizeBytes);
     // A failed write can be partial, because the kernel copies the data one page at a time.
     let limit = failure === null ? end : this.#drawShortWriteEnd(start, end);
@@ -398,13 +402,15 @@ export class SimulatedDisk {
     if (!owner.alive) throw new SimulatedCrashError(owner.name);
     const verdict = this.#beginCall({ owner, kind: "read", path });
     if (verdict instanceof Error) throw verdict;
-    if (inode.isCold(position, target.length)) {
-      const queueMs = Math.max(0, this.#queueMs - owner.blockedMs);
-      owner.block(queueMs + (this.faults.coldReadMs ?? 0));
-    }
+    if (inode.isCold(position, target.length)) this.#blockForColdRead(owner);
     if (verdict === "ok") return this.#readOrFail(file, target, position);
     if (verdict === "crash-after") owner.crash("power_loss");
     throw new SimulatedCrashError(owner.name);
+  }
+
+  #blockForColdRead(owner: SimulatedProcess): void {
+    const queueMs = Math.max(0, this.#queueMs - owner.blockedMs);
+    owner.block(queueMs + (this.faults.coldReadMs ?? 0));
   }
 
   #readOrFail({ inode, path }: OpenFile, target: Uint8Array, position: number): number {

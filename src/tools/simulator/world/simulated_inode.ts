@@ -126,7 +126,7 @@ export class SimulatedInode {
 
   /** Makes the next read of each synced page go to the disk. */
   dropCache(): void {
-    const pages = [...this.#durablePages.keys()];
+    const pages = Array.from({ length: this.#durableSizeBytes / PAGE_BYTES }, (_, page) => page);
     this.#coldPages = new Set(pages.filter((page) => !this.#dirtySectorMasks.has(page)));
   }
 
