@@ -38,6 +38,18 @@ describe("a guarded command", () => {
       const command = `sh -c 'cat <&4 >&3; ls /proc/$$/fd; env | grep _RAFT_' 3>&1 4<<<text 90<&0`;
       assert.deepEqual(run(`$LOCK -- ${command}`), run(command));
     });
+
+    it("inherits no descriptor of the runtime that an argument names", {
+      skip: needsLinux("bash"),
+    }, () => {
+      const command = "sh -c 'ls /proc/$$/fd' /dev/fd/3 /dev/fd/4 https://host/fd/5 3<&- 4<&- 5<&-";
+      assert.deepEqual(run(`$LOCK -- ${command}`), run(command));
+    });
+
+    it("starts despite a descriptor at or above the limit", { skip: needsLinux("bash") }, () => {
+      const limit = "exec 250<&0 252<&0 255<&0 300<&0; ulimit -n 256";
+      assert.deepEqual(run(`${limit}; $LOCK -- cat <(echo a)`), [0, "a"]);
+    });
   }
 
   // Node resets an ignored signal before any script runs.

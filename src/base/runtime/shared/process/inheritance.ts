@@ -24,6 +24,9 @@ export interface Inheritance {
 export const INHERITANCE_VARIABLE = "_RAFT_INHERITANCE";
 
 const STANDARD_STREAMS = [0, 1, 2];
+/** The standard streams, the pipes of a helper, and a reserve for the runtime. */
+const SPAWN_DESCRIPTORS = 8;
+const DESCRIPTOR_PATH = /\/(?:dev|proc\/self)\/fd\/(\d+)$/;
 const SIGHUP = 1;
 const SIG_IGN = 1n;
 
@@ -62,14 +65,24 @@ function isHangupIgnored(): boolean {
  */
 function findDescriptors(): number[] {
   const all = "bun" in process.versions ? orElse(() => fs.readdirSync("/proc/self/fd"), []) : [];
-  const named = process.argv.flatMap((word) => /\/fd\/(\d+)$/.exec(word)?.[1] ?? []);
-  return [...all.filter(isUserDescriptor), ...named].map(Number)
+  const named = process.argv.flatMap((word) => DESCRIPTOR_PATH.exec(word)?.[1] ?? []);
+  const found = [...all.filter((name) => !targetOf(name).startsWith("/proc/")), ...named]
+    .filter((name) => !targetOf(name).startsWith("anon_inode:"))
+    .map(Number)
     .filter((descriptor) => descriptor > 2 && orElse(() => fs.fstatSync(descriptor), null));
+  // `spawn` copies each descriptor to a number above the highest one, and fails at the limit.
+  const end = descriptorLimit() - found.length - SPAWN_DESCRIPTORS;
+  return found.filter((descriptor) => descriptor < end);
 }
 
-function isUserDescriptor(name: string): boolean {
-  const target = orElse(() => fs.readlinkSync(`/proc/self/fd/${name}`), null);
-  return target !== null && !/^(anon_inode:|\/proc\/)/.test(target);
+/** Returns an empty string if the descriptor is closed, or if the system is not Linux. */
+function targetOf(name: string): string {
+  return orElse(() => fs.readlinkSync(`/proc/self/fd/${name}`), "");
+}
+
+function descriptorLimit(): number {
+  const limits = orElse(() => fs.readFileSync("/proc/self/limits", "latin1"), "");
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
 }
 
 /** Returns the entries of `stdio` for `spawn` that follow the standard streams. */
