@@ -392,6 +392,16 @@ describe("raft wait member", () => {
     assert.equal((await runVirtualLine("wait member 3 voter -t 1s", { cluster })).exit, 0);
   });
 
+  it("does not count a member as caught up while its endpoint does not respond", async () => {
+    const cluster = clusterWith({ matchIndex: 100, voter: true });
+    const [first, , third] = cluster.membership.members.map(({ address }) => address);
+    const exitWith = async (endpoints: string) =>
+      (await runVirtualLine(`wait member 3 caught-up -t 1s -e ${endpoints}`, { cluster })).exit;
+    assert.equal(await exitWith(`${first},${third}`), 4);
+    // A client behind a published port cannot reach the member, and relies on the leader.
+    assert.equal(await exitWith(first!), 0);
+  });
+
   it("waits until the member itself reports that it has applied the log", async () => {
     const cluster = clusterWith({ matchIndex: 100, voter: true });
     const { address } = cluster.membership.members.find(({ id }) => id === 3)!;

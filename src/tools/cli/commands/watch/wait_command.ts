@@ -298,6 +298,12 @@ async function applyWaitReason(
   if (own === null && state === "caught-up" && isFollowerView(membership)) {
     return `this client reaches neither the leader nor node ${id}: add one of them to --endpoints`;
   }
+  // The leader needs a few seconds to notice a frozen member. Only an endpoint is expected to
+  // respond, because this client may have no route to the other addresses.
+  const isEndpoint = context.connection.endpoints.includes(member.address);
+  if (own === null && state === "caught-up" && isEndpoint) {
+    return `node ${id} does not respond at ${member.address}`;
+  }
   if (own === null || own.appliedIndex >= index) return null;
   return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
 }
