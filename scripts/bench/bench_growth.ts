@@ -9,10 +9,10 @@
  *   --seconds  how long each point is measured (default: 4)
  *   --rounds   number of rounds; each point is the median (default: 3)
  *   --dir      folder for the data (default: tmp/growth)
- *   --out      folder for growth.json and the plots (default: docs/reference/plots)
+ *   --out      folder for growth.json and the plots (default: docs/internals/plots)
  *   --draw     only redraws the plots from growth.json
  *
- * docs/reference/performance.md shows and explains the plots.
+ * docs/internals/scaling.md shows and explains the plots.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ const values = readOptions(import.meta.url, {
   "seconds": { type: "string", default: "4" },
   "rounds": { type: "string", default: "3" },
   "dir": { type: "string", default: join("tmp", "growth") },
-  "out": { type: "string", default: join("docs", "reference", "plots") },
+  "out": { type: "string", default: join("docs", "internals", "plots") },
   "draw": { type: "boolean", default: false },
 });
 
