@@ -1,6 +1,6 @@
 /**
- * All limits, timeouts and default sizes. Every queue, loop or buffer that can grow is bounded by
- * one of these constants.
+ * The limits, timeouts and default sizes that several parts of a node or client share. The limits of
+ * SQL are in sql_limits.ts, and those of connections are beside the code that enforces them.
  *
  * @module
  */

@@ -14,8 +14,8 @@
  * appending it, because an appended entry may be committed later and its outcome would be unknown.
  * A leader whose own disk is full transfers leadership to a voter with free space.
  *
- * A disk counts as full if the log cannot preallocate its next segment. A threshold of free bytes
- * would need tuning, and another process could still fill the disk.
+ * A disk counts as full if the log cannot preallocate its next segment. A state machine's own files
+ * cannot be preallocated, so their disk also counts as full below `STATE_FREE_BYTES_MIN`.
  *
  * The remaining preallocated space is reserved for entries that cannot be rejected: no-ops,
  * configurations and ticks. A follower that has used up this space falls behind. It still votes,

@@ -14,6 +14,7 @@ import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { Note } from "../../base/note_codes.ts";
 import { FollowerReads } from "./follower/follower_reads.ts";
 import { advisedSizeOf, capacityOf, changePagesMax } from "./leader/disk_space.ts";
+import type { SizeLimits } from "./leader/service_parts.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { databaseBytes } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
@@ -123,20 +124,20 @@ export class SqlMachine extends PageMachine implements ServedMachine {
 
   [START_SERVICE](host: LeaderHost): SqlService {
     const [startProcess, { limits }] = [this.#startProcess, this];
-    const pagesMax = (pageCountAfter: number = Infinity): { database: number; change: number } => {
+    const sizeLimits = (pageCountAfter: number = Infinity): SizeLimits => {
       const [{ quorum }, { pageCount }] = [this.#diskBytes, this.files.state];
       const bytesMax = Math.min(capacityOf(quorum), limits.maxBytes ?? Infinity);
       return {
-        database: Math.max(Math.floor(bytesMax / PAGE_BYTES), pageCount),
-        change: changePagesMax(quorum, { before: pageCount, after: pageCountAfter }),
+        databasePages: Math.max(Math.floor(bytesMax / PAGE_BYTES), pageCount),
+        changePages: changePagesMax(quorum, { before: pageCount, after: pageCountAfter }),
       };
     };
-    return new SqlService({ host, machine: this, startProcess, limits, pagesMax });
+    return new SqlService({ host, machine: this, startProcess, limits, sizeLimits });
   }
 
   createFollowerService(host: FollowerHost): FollowerReads {
     const [startProcess, { limits }] = [this.#startProcess, this];
-    const pagesMax = (): { database: number; change: number } => ({ database: 0, change: 0 });
-    return new FollowerReads({ host, machine: this, startProcess, limits, pagesMax });
+    const sizeLimits = (): SizeLimits => ({ databasePages: 0, changePages: 0 });
+    return new FollowerReads({ host, machine: this, startProcess, limits, sizeLimits });
   }
 }

@@ -60,18 +60,26 @@ export async function simulate(
 ): Promise<SimulationReport> {
   checkSimulationOptions(options);
   await Promise.all([preloadApiPort(), preloadEtcdPort()]);
-  const subjects: SimulationSubject[] = [];
+  const plan = drawPlan(options.seed, options);
+  let simulation: Simulation;
+  const subject = hooks.subject?.((error) => simulation.onError(error)) ?? builtInSubject(plan);
   let report: SimulationReport;
   try {
-    const simulation = new Simulation(options, hooks, subjects);
-    if (subjects[0]?.prepare !== undefined) await subjects[0].prepare();
+    simulation = new Simulation(options, hooks, { plan, subject });
+    if (subject?.prepare !== undefined) await subject.prepare();
     report = await simulation.run();
   } catch (error) {
-    await subjects[0]?.close?.().catch(() => {});
+    await subject?.close?.().catch(() => {});
     throw error;
   }
-  await subjects[0]?.close?.();
+  await subject?.close?.();
   return report;
+}
+
+/** Returns the mixed workload on keys, or undefined if the plan has only the plain clients. */
+function builtInSubject(plan: SimulationPlan): SimulationSubject | undefined {
+  const clocksAgree = plan.leaseReads || !plan.faults.kinds.includes("clock_drift");
+  return plan.parties === null ? undefined : mixedWorkload({ ...plan.parties, clocksAgree });
 }
 
 /** Rejects options that would make a run test less than requested, or never end. */
@@ -102,25 +110,23 @@ class Simulation {
   #servedAtMs: number | null = null;
   #destroyedNode: SimulatedNode | null = null;
 
-  /** Adds its subject to `subjects`, so that the caller can close it if the constructor throws. */
-  constructor(options: SimulationOptions, hooks: SimulationHooks, subjects: SimulationSubject[]) {
+  constructor(
+    options: SimulationOptions,
+    hooks: SimulationHooks,
+    { plan, subject }: { plan: SimulationPlan; subject: SimulationSubject | undefined },
+  ) {
     this.#options = options;
     this.#hooks = hooks;
-    const plan = drawPlan(options.seed, options);
     this.#plan = plan;
     const world = new SimulatedWorld({
       seed: options.seed,
-      onError: (error) => this.#onError(error),
+      onError: (error) => this.onError(error),
       drain: hooks.drain,
     });
     this.#world = world;
     this.#timeline = new Timeline(() => world.scheduler.nowMs);
     const timeline = this.#timeline;
     const { tracer } = hooks;
-    const clocksAgree = plan.leaseReads || !plan.faults.kinds.includes("clock_drift");
-    const subject = hooks.subject?.((error) => this.#onError(error)) ??
-      (plan.parties === null ? undefined : mixedWorkload({ ...plan.parties, clocksAgree }));
-    if (subject !== undefined) subjects.push(subject);
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
     // The additional clients need the key-value store.
     const parties = hooks.subject === undefined ? plan.parties : null;
@@ -153,7 +159,7 @@ class Simulation {
       world,
       endpoints: cluster.addresses,
       observations: cluster.checkers,
-      found: (error: unknown) => this.#onError(error),
+      found: (error: unknown) => this.onError(error),
     };
     this.#clients = subject?.hire(workload) ?? new SimulatedClients(workload);
   }
@@ -191,7 +197,7 @@ class Simulation {
     return { world: this.#world, cluster: this.#cluster, timeline: this.#timeline, isCalm };
   }
 
-  #onError(error: unknown): void {
+  onError(error: unknown): void {
     if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
   }
 

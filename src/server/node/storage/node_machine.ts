@@ -67,14 +67,12 @@ export class NodeMachine {
 
   async open(): Promise<void> {
     const { logger, runtime, storage } = this.#deps;
-    const { gate, persistent, stateMachine } = this;
+    const { gate, persistent } = this;
     const hooks = hookNamesOf(gate.store).join(", ");
     if (hooks !== "") {
       logger.info("Using the state machine's hooks", { event: "hooks_found", hooks });
     }
-    const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
-    const open = persistent?.open.bind(persistent) ?? openState;
-    this.release = await acquireMachine(gate.store, open);
+    this.release = await acquireMachine(gate.store, this.#opener());
     gate.store.handlers?.logTo?.(this.#deps.options.logger ? logger.warn.bind(logger) : null);
     const edits = gate.store.handlers?.edits;
     if (edits !== undefined) edits.fields.fillsNewFields = this.#deps.options.dev === true;
@@ -87,6 +85,17 @@ export class NodeMachine {
       throw mayBeAborted ? persistent?.damageError ?? error : error;
     }
     await this.replayCheck?.open(this.startPosition.index);
+  }
+
+  /** Returns the step that opens the state machine, or undefined if it needs none. */
+  #opener(): (() => Promise<void>) | undefined {
+    const { persistent, stateMachine } = this;
+    const keepsFiles = persistent !== undefined;
+    if (keepsFiles) return () => persistent.open();
+    const hasTemporaryState = hasLifecycle(stateMachine);
+    if (hasTemporaryState) return () => this.#openState();
+    // The state is only in memory.
+    return undefined;
   }
 
   /** Gives the state machine an empty directory. */

@@ -295,7 +295,7 @@ export class FollowerDatabase {
         writes: "allow",
         reads: "all",
         tasksAhead: 0,
-        pagesMax: this.#parts.pagesMax().database,
+        pagesMax: this.#parts.sizeLimits().databasePages,
         statisticsVersion: 0,
         firstDataVersion: 0,
         session: "",

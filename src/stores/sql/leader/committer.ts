@@ -205,7 +205,9 @@ export class Committer {
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
     const changePages = framesBetween(this.#committedPosition, target);
-    if (changePages > this.#parts.pagesMax().change) await this.#requireSpace(changePages, target);
+    if (changePages > this.#parts.sizeLimits().changePages) {
+      await this.#requireSpace(changePages, target);
+    }
     if (this.#parts.host.diskSpace?.isRestricted()) await this.#requireDeletion(target);
     else if (changePages * PAGE_BYTES > SPACE_CHECK_BYTES) {
       await this.#awaitSnapshot(changePages, target);
@@ -260,7 +262,7 @@ export class Committer {
     const { clock } = this.#parts.host;
     const after = await this.#wal.pageCountAt(target);
     const endMs = clock.nowMs() + MEASUREMENT_WAIT_MS;
-    while (changePages > this.#parts.pagesMax(after).change) {
+    while (changePages > this.#parts.sizeLimits(after).changePages) {
       if (this.#isStopped) throw new SupersededError();
       if (clock.nowMs() >= endMs) {
         const counts = { before: this.#files.state.pageCount, after };

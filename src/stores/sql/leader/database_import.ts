@@ -25,15 +25,9 @@ import { SLICE_PAGES, sliceFrom, splitIntoPages } from "../pages/page_slices.ts"
 import { WINDOW_PARTS_MAX } from "../protocol/part_window.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { bytesTakenBy } from "./disk_space.ts";
-import {
-  DISK_FULL,
-  importExceedsDisks,
-  OUTCOME_UNKNOWN,
-  OVERDRAWN,
-  unavailable,
-} from "./service_advice.ts";
-import { freeBytesOf, type ServiceParts } from "./service_parts.ts";
+import { ImportSpace, SPACE_RETRY_MS, SPACE_WAIT_MS } from "./import_space.ts";
+import { OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
+import type { ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {
   code: "DENIED",
@@ -56,42 +50,23 @@ const INTERRUPTED: SqlFailure = {
   message: "Nothing was imported, because another client wrote to the database or began " +
     "an import. Stop the other writers, and retry.",
 };
-const CANNOT_GROW: SqlFailure = {
-  code: "SQLITE_FULL",
-  message: "Nothing was imported, because the leader's disk has too little free space for the " +
-    "database file to grow. Free space or enlarge the disk, and retry.",
-};
 const LOG_FULL: SqlFailure = {
   code: "SQLITE_FULL",
   message: "Nothing was imported, because the log has no space for the rest of the file. Free " +
     "space or enlarge the disks, and retry.",
 };
 
-/** The log rejects entries while a snapshot frees space for it. */
-const SPACE_RETRY_MS = 250;
-/** A failed snapshot is repeated within a minute. */
-const SPACE_WAIT_MS = 90_000;
-
-/** Limits how many pages of an import may differ from those of the database. */
-interface Allowance {
-  readonly importId: number;
-  readonly pagesMax: number;
-  /** The differing pages of each chunk that this leader has received, by the number of its part. */
-  readonly pagesByPart: number[];
-}
-
 export class DatabaseImport {
   /** Tests lower it. */
   chunkBytes: number = IMPORT_CHUNK_BYTES;
   readonly #parts: ServiceParts;
   readonly #restartSqlite: () => void;
-  #allowance: Allowance | null = null;
-  /** Settles after the last requested check of the free space. It never rejects. */
-  #spaceChecks: Promise<unknown> = Promise.resolve();
+  readonly #space: ImportSpace;
 
   constructor(parts: ServiceParts, restartSqlite: () => void) {
     this.#parts = parts;
     this.#restartSqlite = restartSqlite;
+    this.#space = new ImportSpace(parts);
   }
 
   /** Resolves with true after the last chunk. */
@@ -111,33 +86,25 @@ export class DatabaseImport {
   async #begin(chunk: ImportChunk, caller: ServiceCaller): Promise<SqlFailure | null> {
     const { importId, pageCount, replaces } = chunk;
     const { files } = this.#parts.machine;
-    const { database, change } = this.#parts.pagesMax();
+    const { changePages } = this.#parts.sizeLimits();
     const firstPage = files.read(1);
     const isEmpty = !hasSchema(firstPage);
     if (!replaces && !isEmpty) return NOT_EMPTY;
-    if (pageCount > database) return DISK_FULL;
-    const addedPages = pageCount - files.state.pageCount;
-    const { diskSpace } = this.#parts.host;
-    if (addedPages >= 0 && diskSpace?.isRestricted()) return OVERDRAWN;
-    if (!isEmpty && addedPages > change) return this.#noSpaceFor(chunk);
-    const counts = { before: files.state.pageCount, after: pageCount };
-    if (addedPages > 0) await diskSpace?.prepareChange(bytesTakenBy(addedPages, counts));
+    const refusal = await this.#space.admit(chunk);
+    if (refusal !== null) return refusal;
     const header = { changeId: importId, version: files.state.version, part: 0 };
-    if (isEmpty && pageCount > change && files.state.pageCount > 1) {
+    if (isEmpty && pageCount > changePages && files.state.pageCount > 1) {
       // The import needs the space that the pages of dropped tables still occupy.
       const encoder = new PartEncoder();
       encoder.add(1, firstPage, withoutFreePages(firstPage));
-      // A running snapshot would need a copy of each truncated page.
-      const { clock } = files.context;
-      const endMs = clock.nowMs() + SPACE_WAIT_MS;
-      while (files.hasRunningSnapshot && clock.nowMs() < endMs) await sleep(clock, SPACE_RETRY_MS);
+      await this.#space.awaitTruncation();
       const failure = await this.#propose(encoder, { ...header, pageCount: 1 });
       if (failure !== null) {
         return failure === OUTCOME_UNKNOWN ? unavailable("The leader has changed") : failure;
       }
       header.version += 1;
     }
-    this.#allowance = null;
+    this.#space.resetAllowance();
     return await this.#stage(chunk, header, caller);
   }
 
@@ -179,11 +146,11 @@ export class DatabaseImport {
     const { files } = this.#parts.machine;
     const { changeId, version, part } = position;
     const encoder = encodeDifferences(chunk, files);
-    const allowance = this.#allowanceFor(chunk);
-    allowance.pagesByPart[part] = encoder.pagesAdded;
-    const shortage = this.#pagesUpTo(part, allowance) > allowance.pagesMax
-      ? this.#noSpaceFor(chunk)
-      : await this.#waitForSpaceInTurn(chunk, caller);
+    const shortage = await this.#space.admitPart(
+      chunk,
+      { part, pages: encoder.pagesAdded },
+      caller,
+    );
     const header = { ...position, pageCount: isLastChunk(chunk) ? chunk.pageCount : 0 };
     const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
     // Only a lack of space discards the staged pages, because the client may repeat the chunk.
@@ -193,60 +160,6 @@ export class DatabaseImport {
       await this.#propose(new PartEncoder(), other);
     }
     return failure;
-  }
-
-  /** The limit is measured once, because the import itself reduces it if servers share a disk. */
-  #allowanceFor({ importId, pageCount }: ImportChunk): Allowance {
-    if (this.#allowance?.importId !== importId) {
-      const isEmpty = !hasSchema(this.#parts.machine.files.read(1));
-      // A smaller file may use the space of the next snapshot, but only if all of its pages fit.
-      // After a refusal, its parts in the log would leave no space for that snapshot.
-      const fitsWhole = pageCount <= this.#parts.pagesMax(pageCount).change;
-      const pagesMax = isEmpty || fitsWhole ? Infinity : this.#parts.pagesMax().change;
-      this.#allowance = { importId, pagesMax, pagesByPart: [] };
-    }
-    return this.#allowance;
-  }
-
-  /** Counts the pages of `part` and of the parts before it, whether staged or in flight. */
-  #pagesUpTo(part: number, { pagesByPart }: Allowance): number {
-    if (part === 0) return pagesByPart[0]!;
-    const { stagedPages, stagedParts } = this.#parts.machine.files.state;
-    const inFlight = pagesByPart.slice(stagedParts, part + 1);
-    return inFlight.reduce((sum, pages) => sum + pages, stagedPages.size);
-  }
-
-  #noSpaceFor({ pageCount }: ImportChunk): SqlFailure {
-    const before = this.#parts.machine.files.state.pageCount;
-    return importExceedsDisks({ before, after: pageCount });
-  }
-
-  /** The checks run one at a time, so that the chunks are proposed in their order of arrival. */
-  #waitForSpaceInTurn(chunk: ImportChunk, caller: ServiceCaller): Promise<SqlFailure | null> {
-    const endMs = this.#parts.host.clock.nowMs() + SPACE_WAIT_MS;
-    const check = this.#spaceChecks.then(() => this.#waitForSpace(chunk, caller, endMs));
-    this.#spaceChecks = check.catch(() => {});
-    return check;
-  }
-
-  /** The database file grows only after the last part, so the import must leave space for that. */
-  async #waitForSpace(
-    { pageCount }: ImportChunk,
-    { signal }: ServiceCaller,
-    endMs: number,
-  ): Promise<SqlFailure | null> {
-    const { host, machine } = this.#parts;
-    const { state, context: { clock } } = machine.files;
-    const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
-    for (;; await sleep(clock, SPACE_RETRY_MS)) {
-      const freeBytes = await freeBytesOf(this.#parts);
-      const failure = freeBytes < growthBytes ? CANNOT_GROW : null;
-      // An import that outruns a snapshot fills the log, and the leader then resigns.
-      const awaitsSnapshot = machine.files.hasRunningSnapshot &&
-        freeBytes < growthBytes + 2 * machine.snapshotBytes;
-      if (failure === null && !awaitsSnapshot && !host.diskSpace?.isFreeingSpace()) return null;
-      if (clock.nowMs() >= endMs || signal?.aborted) return failure;
-    }
   }
 
   async #propose(

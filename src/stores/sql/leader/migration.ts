@@ -118,7 +118,7 @@ function limitsOfMigration(parts: ServiceParts, isVacuum: boolean): Omit<Migrati
   const scaledMs = statementTimeoutMs * MIGRATION_TIMEOUTS;
   // The committer checks the disks too, but only after SQLite has done all the work. Until then,
   // the migration may turn out to shrink the database to any size.
-  const diskBytes = parts.pagesMax(0).change * PAGE_BYTES;
+  const diskBytes = parts.sizeLimits(0).changePages * PAGE_BYTES;
   const scaledBytes = Math.max(transactionBytes, Math.min(2 * bytes, diskBytes));
   const before = parts.machine.databaseBytes / PAGE_BYTES;
   const usedPages = parts.machine.usedBytes / PAGE_BYTES;

@@ -152,7 +152,7 @@ export class OpenDatabase {
   #isWalTooLarge({ frames }: WalPosition): boolean {
     const bytes = frames * PAGE_BYTES;
     if (bytes <= BLOCKED_WAL_BYTES_MIN) return false;
-    return bytes > BLOCKED_WAL_BYTES_MAX || frames > this.#parts.pagesMax().change;
+    return bytes > BLOCKED_WAL_BYTES_MAX || frames > this.#parts.sizeLimits().changePages;
   }
 
   /**

@@ -400,7 +400,7 @@ export class Scheduler {
       writes: mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask",
       reads: allowedReads(job.call, worker),
       tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
-      pagesMax: this.#parts.pagesMax().database,
+      pagesMax: this.#parts.sizeLimits().databasePages,
       statisticsVersion: this.#statisticsVersion,
       firstDataVersion: this.#firstDataVersion,
       session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
@@ -478,7 +478,7 @@ export class Scheduler {
   /** SQLite reports the size limit like a full disk. At that limit, only an I/O error is suspect. */
   #checkSpaceAfter(report: SqlReport): void {
     const { context, state } = this.#parts.machine.files;
-    const isAtLimit = state.pageCount >= FULL_SHARE * this.#parts.pagesMax().database;
+    const isAtLimit = state.pageCount >= FULL_SHARE * this.#parts.sizeLimits().databasePages;
     if (report.suspectsDamage || !isAtLimit) context.checkSpace?.();
   }
 

@@ -22,7 +22,12 @@ export interface ServiceParts {
    * Returns the largest database and the largest single change that are allowed now. A change may
    * be larger if it shrinks the database to `pageCountAfter`.
    */
-  pagesMax(pageCountAfter?: number): { readonly database: number; readonly change: number };
+  sizeLimits(pageCountAfter?: number): SizeLimits;
+}
+
+export interface SizeLimits {
+  readonly databasePages: number;
+  readonly changePages: number;
 }
 
 /** Returns the free disk space as the node counts it, or Infinity if it is unknown. */

@@ -33,7 +33,7 @@ function opened(
     limits: { ...DEFAULT_SQL_LIMITS, hasDefaultTimeout: isDefault, hasDefaultSize: isDefault },
     machine: { databaseBytes: gib * GIB, usedBytes: gib * GIB / 2 },
     // The disks allow `diskGib` only for a change that shrinks the database.
-    pagesMax: (after = Infinity) => ({ change: after === 0 ? diskGib * GIB / 4096 : 0 }),
+    sizeLimits: (after = Infinity) => ({ changePages: after === 0 ? diskGib * GIB / 4096 : 0 }),
   } as unknown as ServiceParts;
   const run = (requests: object[], hasCommitted = false) => {
     const body = encode(requests);

@@ -569,11 +569,14 @@ describe("the SQL service's limits on space", () => {
     const { host, node, machine, standIn, service } = await started();
     await host.run(service.close());
     let hiddenPages = 0;
-    const pagesMax = (after = Infinity) => ({
-      database: 100,
-      change: Math.max(machine.files.state.pageCount === 1 ? 100 : 0, 20 - after - hiddenPages),
+    const sizeLimits = (after = Infinity) => ({
+      databasePages: 100,
+      changePages: Math.max(
+        machine.files.state.pageCount === 1 ? 100 : 0,
+        20 - after - hiddenPages,
+      ),
     });
-    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
+    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, sizeLimits };
     const leader = new SqlService(parts);
     const resize = async (pages: number) => {
       const call = leader.call(pipelineOf([`INSERT 1 ${pages - 2}`, "close"]), WRITER);
@@ -605,11 +608,11 @@ describe("the SQL service's limits on space", () => {
   async function importing() {
     const { host, node, machine, standIn, service } = await started();
     await host.run(service.close());
-    const pagesMax = (after = Infinity) => ({
-      database: 10,
-      change: 3 + Math.max(0, machine.files.state.pageCount - after),
+    const sizeLimits = (after = Infinity) => ({
+      databasePages: 10,
+      changePages: 3 + Math.max(0, machine.files.state.pageCount - after),
     });
-    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
+    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, sizeLimits };
     const target = new DatabaseImport(parts, () => {});
     target.chunkBytes = 4096;
     const upload = async (fills: number[], { tables = 1 } = {}) => {
