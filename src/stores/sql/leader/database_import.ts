@@ -90,9 +90,10 @@ export class DatabaseImport {
     const firstPage = files.read(1);
     const isEmpty = !hasSchema(firstPage);
     if (!replaces && !isEmpty) return NOT_EMPTY;
+    // Read the version before any wait, so that a write in the meantime makes the import void.
+    const header = { changeId: importId, version: files.state.version, part: 0 };
     const refusal = await this.#space.admit(chunk);
     if (refusal !== null) return refusal;
-    const header = { changeId: importId, version: files.state.version, part: 0 };
     if (isEmpty && pageCount > changePages && files.state.pageCount > 1) {
       // The import needs the space that the pages of dropped tables still occupy.
       const encoder = new PartEncoder();

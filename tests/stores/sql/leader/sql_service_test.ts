@@ -650,8 +650,29 @@ describe("the SQL service's limits on space", () => {
       const pages = fills.map((fill) => new Uint8Array(4096).fill(fill));
       return await host.run(Promise.all(pages.map((page, at) => send(page, at + 1))));
     };
-    return { host, node, machine, upload, sendPage, sendEarly, content };
+    return { parts, host, node, machine, upload, sendPage, sendEarly, content };
   }
+
+  it("keeps tables that are created while an import into an empty database waits", async () => {
+    const { host, node, upload, content, parts } = await importing();
+    let endCheck = () => {};
+    const check = new Promise<void>((resolve) => endCheck = resolve);
+    Object.assign(node, { diskSpace: { ...hostDiskSpace(), prepareChange: () => check } });
+    const late = Object.assign(new DatabaseImport(parts, () => {}), { chunkBytes: 4096 });
+    const chunk = {
+      importId: 8,
+      pageCount: 2,
+      replaces: false,
+      firstPage: 1,
+      pages: emptyDatabase(),
+    };
+    const begun = late.addChunk(chunk, { name: "", may: "operate" });
+    Object.assign(node, { diskSpace: hostDiskSpace() });
+    assert.equal(await upload([5]), "ok");
+    endCheck();
+    assert.equal((await host.run(begun) as SqlFailure).code, "STREAM_EXPIRED");
+    assert.deepEqual(content(), [5]);
+  });
 
   it("counts only the pages of an import that differ, and discards a refused import", async () => {
     const { machine, upload, content } = await importing();
