@@ -9,6 +9,7 @@ import { getUint32 } from "../../../base/bytes.ts";
 import { STATEMENT_FREE_BYTES_MIN } from "../../../base/limits.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { SyncedFile } from "../pages/file_syncs.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { FRAME_BYTES } from "../pages/wal_format.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
@@ -66,6 +67,7 @@ export class Watchdog {
   #lastCheckMs: number;
   #lastStallEndMs = -Infinity;
   #isCheckingDisk = false;
+  #isCheckingWal = false;
   #lastWalSync: { atMs: number; commits: number };
   /** The free space at the first check of each long task. */
   readonly #freeBytesAtStart = new WeakMap<Task, number>();
@@ -182,10 +184,16 @@ export class Watchdog {
     if (this.#committer === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
     if (worker.tasks[0]!.isCheckpoint) return database.syncInBackground();
     this.#committer.needsWalSync = true;
-    if (wal === null) return;
-    wal.syncInBackground();
-    const isBulk = hasBulkTransaction(this.#files.syncs, this.#committer.latestPosition);
-    if (isBulk) this.#files.bulkWrites.track(wal.pendingSyncs);
+    if (wal?.isSyncing && !this.#isCheckingWal) void this.#trackBulkSync(wal, this.#committer);
+    wal?.syncInBackground();
+  }
+
+  /** Counts a slow sync of the WAL as a bulk write if the running transaction is large. */
+  async #trackBulkSync({ pendingSyncs }: SyncedFile, { latestPosition }: Committer): Promise<void> {
+    const { syncs, bulkWrites } = this.#files;
+    this.#isCheckingWal = true;
+    if (await hasBulkTransaction(syncs, latestPosition)) await bulkWrites.track(pendingSyncs);
+    this.#isCheckingWal = false;
   }
 
   #syncChangedWal(nowMs: number): void {

@@ -43,6 +43,10 @@ export class SyncedFile {
     this.#onFailure = onFailure;
   }
 
+  get isSyncing(): boolean {
+    return this.#pendingCount > 0;
+  }
+
   /** Settles after the syncs that are pending now. It never rejects. */
   get pendingSyncs(): Promise<unknown> {
     return this.#queue;
