@@ -14,7 +14,7 @@
  *
  * A disk can be slow in two ways. After `dropCache`, reads take `coldReadMs`. `readNow`, and a
  * write of a part of a page, block the process for that long. With `syncBytesPerMs`, each sync
- * delays the later syncs and reads.
+ * delays the later syncs and cold reads.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -77,6 +77,8 @@ export class SimulatedDisk {
   readonly #locks = new Map<string, SimulatedProcess>();
   #callCount = 0;
   #stalledUntilMs = 0;
+  /** The time at which the disk has written all syncs, at the rate of `syncBytesPerMs`. */
+  #busyUntilMs = 0;
   #failNextSync = false;
 
   /** Creates an empty disk. */
@@ -340,7 +342,8 @@ export class SimulatedDisk {
     const batch = inode.beginSync();
     const { syncBytesPerMs } = this.faults;
     if (syncBytesPerMs !== undefined) {
-      this.stall(this.#queueMs + ceilToTimeStep(batch.pages.size * PAGE_BYTES / syncBytesPerMs));
+      const writeMs = ceilToTimeStep(batch.pages.size * PAGE_BYTES / syncBytesPerMs);
+      this.#busyUntilMs = this.#scheduler.nowMs + this.#queueMs + writeMs;
     }
     let failure = verdict instanceof Error ? verdict : null;
     const unlucky = this.faults.syncErrorChance > 0 &&
@@ -484,13 +487,15 @@ export class SimulatedDisk {
 
   #drawDelayMs(latency: Latency): number {
     const waitMs = drawLatencyMs(this.#prng, latency);
-    const metadata = latency === this.faults.metadataLatency;
-    return metadata ? waitMs : waitMs + this.#queueMs;
+    if (latency === this.faults.metadataLatency) return waitMs;
+    const isCachedRead = latency === this.faults.readLatency;
+    const stalledMs = Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);
+    return waitMs + (isCachedRead ? stalledMs : this.#queueMs);
   }
 
-  /** How long a sync or a read that starts now waits for a stall, or for earlier syncs. */
+  /** How long a sync or a cold read that starts now waits for a stall, or for earlier syncs. */
   get #queueMs(): number {
-    return Math.max(0, this.#stalledUntilMs - this.#scheduler.nowMs);
+    return Math.max(0, Math.max(this.#stalledUntilMs, this.#busyUntilMs) - this.#scheduler.nowMs);
   }
 }
 
