@@ -57,7 +57,8 @@ const WATCHDOG = `
     // The previous measurement is the last one before the start of a new task.
     if (task !== previousTask) startBytes = ownBytes;
     ownBytes = bytesOf(memory.own);
-    startBytes = Math.min(startBytes, ownBytes);
+    const isIdle = Atomics.load(flags, 0) === 0;
+    if (isIdle || ownBytes < startBytes) startBytes = ownBytes;
     const hasGrown = ownBytes - startBytes >= ${GROWTH_BYTES_MIN};
     if (!hasGrown && performance.now() - groupAtMs < ${GROUP_CHECK_MS}) return false;
     groupAtMs = performance.now();
