@@ -834,5 +834,5 @@ export interface MemoryReserve {
 export const WORK_RESERVE: MemoryReserve = { share: 0.05, bytesMin: 20 * MIB, bytesMax: 64 * MIB };
 /** Keys leave more, because a restart needs more memory than a running node. */
 export const KEYS_RESERVE: MemoryReserve = { share: 0.15, bytesMin: 48 * MIB, bytesMax: Infinity };
-/** Locks and the history may use the reserve of the keys down to this, which a snapshot needs. */
-export const LAST_RESERVE: MemoryReserve = { ...WORK_RESERVE, bytesMin: 36 * MIB };
+/** Even locks and the history leave this much, because sending a snapshot creates much garbage. */
+export const LAST_RESERVE: MemoryReserve = { ...KEYS_RESERVE, share: 0.075 };

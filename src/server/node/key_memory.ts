@@ -23,7 +23,8 @@ import type { GarbageCollector } from "./garbage_collector.ts";
 
 /** A smaller store is not the cause of a shortage, so rejecting its writes would not help. */
 const STORE_SHARE_MIN = 1 / 8;
-const HISTORY_SHARE_MAX = 1 / 8;
+/** New keys stop this share of the limit before `LAST_RESERVE`, or more if the history can grow. */
+const MARGIN_SHARE = { min: 0.05, max: 0.1 };
 /** After a collection that has not helped, the next one waits for this time or this much growth. */
 const FULL_PAUSE_MS = 500;
 const GARBAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -102,13 +103,14 @@ export class KeyMemory {
     if (hasGrown || clock.nowMs() >= this.#nextCollectionMs) this.#collect();
   }
 
-  /** Returns the memory for new keys. Under a small limit, it also leaves some for the history. */
+  /** Returns the memory for new keys. Under a small limit, the two reserves alone are too close. */
   #spareBytes(reading: MemoryReading): number {
-    const historyBytesMax = HISTORY_SHARE_MAX * reading.limitBytes;
-    const historyBytes = Math.min(this.#deps.store.freeHistoryBytes(), historyBytesMax);
+    const { limitBytes } = reading;
+    const historyShare = this.#deps.store.freeHistoryBytes() / limitBytes;
+    const marginShare = Math.min(Math.max(historyShare, MARGIN_SHARE.min), MARGIN_SHARE.max);
     return Math.min(
       spareMemoryBytes(reading, KEYS_RESERVE),
-      spareMemoryBytes(reading, LAST_RESERVE) - historyBytes,
+      spareMemoryBytes(reading, LAST_RESERVE) - marginShare * limitBytes,
     );
   }
 

@@ -13,8 +13,8 @@ import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
 import { SEED } from "../../kit/slice.ts";
 
-/** With this limit, the reserves start at 8 and 20 MiB, and a store of 7 MiB counts as large. */
-const LIMIT_BYTES = 56 * MIB;
+/** With this limit, the reserves start at 9.6 and 16 MiB, and a store of 8 MiB counts as large. */
+const LIMIT_BYTES = 64 * MIB;
 const VALUE = new Uint8Array(MIB / 2);
 
 class MemoryWorld extends ClusterWorld {
@@ -80,9 +80,9 @@ function memoryOf({ machine }: SimulatedNode): ManualMemory {
 describe("A leader near its memory limit", () => {
   it("refuses new keys, and accepts as many again after a deletion", async () => {
     const { world, store, fill } = await MemoryWorld.open();
-    assert.equal(await fill(), 16);
+    assert.equal(await fill(), 20);
     const error = await world.outcomeOf(store.put("small", "")) as RefusedError;
-    assert.match(error.message, /56MiB/);
+    assert.match(error.message, /64MiB/);
     assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
     for (const key of ["key/0", "key/1"]) await world.settle(store.delete(key));
     assert.equal(await fill("new"), 2);
@@ -137,7 +137,7 @@ describe("A leader near its memory limit", () => {
     for (const hasSwap of [false, true]) {
       const { world, fill, memory } = await MemoryWorld.open();
       if (hasSwap) Object.assign(memory, { hasSwap, liveBytes: () => 50 * MIB });
-      else memory.otherProcessBytes = 40 * MIB;
+      else memory.otherProcessBytes = 45 * MIB;
       assert.equal(await fill(), 24);
       assert.deepEqual(await world.findings(), [["memory_low", "info", false]]);
     }
@@ -177,7 +177,7 @@ describe("A cluster with memory limits", () => {
     const outcomes = new Set<boolean>();
     for (let step = 0; step < 120; step += 1) {
       const node = prng.pick(world.cluster.nodes);
-      memoryOf(node).limitBytes = prng.pick([16, 24, 56, 56, 1024]) * MIB;
+      memoryOf(node).limitBytes = prng.pick([16, 24, 64, 64, 1024]) * MIB;
       if (step % 30 === 29) {
         await world.outcomeOf(node.running!.raft.transferLeadership({ target: node.id }));
       }

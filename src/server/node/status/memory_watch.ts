@@ -11,8 +11,9 @@ import { formatSize } from "../../../core/config/units.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { KeyMemory } from "../key_memory.ts";
 
-/** The interval between measurements, depending on whether half of the limit is in use. */
-const CHECK_MS = { far: 1_000, near: 100 };
+/** The interval between measurements. It is short if the node may have to collect garbage soon. */
+const CHECK_MS = { far: 1_000, near: 25 };
+const NEAR_SHARE = 0.5;
 /** The note outlasts a peak or a rejection by this time, so that a periodic health check sees it. */
 const SHOWN_MS = 10_000;
 /** A use that often crosses the threshold must not fill the log. */
@@ -55,7 +56,8 @@ export class MemoryWatch {
     keyMemory?.update();
     const reading = memory.read();
     const share = reading === null ? 0 : reading.usedBytes / reading.limitBytes;
-    timers.setTimer(() => this.#check(), share < 0.5 ? CHECK_MS.far : CHECK_MS.near);
+    const isNear = keyMemory !== null && share >= NEAR_SHARE;
+    timers.setTimer(() => this.#check(), isNear ? CHECK_MS.near : CHECK_MS.far);
     const atMs = clock.nowMs();
     const count = port.limitReports.rejectionCounts.memory;
     const hasRejected = count > this.#rejections.count;
