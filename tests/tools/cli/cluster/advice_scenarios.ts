@@ -9,6 +9,7 @@ import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_dis
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { pipelineOf } from "../../../stores/sql/simulation/stand_in.ts";
 import { BEYOND_LOG, outliveLeader } from "../../../core/driver/apply/outlived_leader.ts";
+import { ManualMemory } from "../../../kit/manual_memory.ts";
 import { nodeAddress } from "../node_lines.ts";
 import {
   type AdviceWorld,
@@ -500,6 +501,16 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     advice: /raft (quota set SIZE)/,
     cause: (world) => fillStore(world, "64KiB"),
     follow: (world, command) => world.exec(command.replace("SIZE", "1MiB")),
+  },
+  "typed state fills the memory": {
+    findings: ["memory_low"],
+    advice: /raise the limit/,
+    async cause(world) {
+      const memory = world.host(1).memory = new ManualMemory(256 * MIB);
+      memory.liveBytes = () => 240 * MIB;
+      await world.form(1, TYPED);
+    },
+    follow: (world) => (world.host(1).memory as ManualMemory).limitBytes *= 2,
   },
   "every state machine fails on an entry": {
     findings: ["all_stuck", "stuck"],
