@@ -25,6 +25,7 @@ import type { GarbageCollector } from "./garbage_collector.ts";
 const STORE_SHARE_MIN = 1 / 8;
 /** New keys stop this share of the limit before `LAST_RESERVE`, or more if the history can grow. */
 const MARGIN_SHARE = { min: 0.05, max: 0.1 };
+const MARGIN_BYTES_MAX = 48 * 1024 * 1024;
 /** After a collection that has not helped, the next one waits for this time or this much growth. */
 const FULL_PAUSE_MS = 500;
 const GARBAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -108,9 +109,10 @@ export class KeyMemory {
     const { limitBytes } = reading;
     const historyShare = this.#deps.store.freeHistoryBytes() / limitBytes;
     const marginShare = Math.min(Math.max(historyShare, MARGIN_SHARE.min), MARGIN_SHARE.max);
+    const marginBytes = Math.min(marginShare * limitBytes, MARGIN_BYTES_MAX);
     return Math.min(
       spareMemoryBytes(reading, KEYS_RESERVE),
-      spareMemoryBytes(reading, LAST_RESERVE) - marginShare * limitBytes,
+      spareMemoryBytes(reading, LAST_RESERVE) - marginBytes,
     );
   }
 

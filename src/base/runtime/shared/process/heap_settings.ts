@@ -15,6 +15,12 @@ const MIB = 1024 * 1024;
 /** Up to this memory limit, the settings favor low memory use over speed. */
 const SMALL_MEMORY_BYTES_MAX = 512 * MIB;
 
+/**
+ * Below this memory limit, the allocator returns the gaps that deleted values leave. They would
+ * otherwise count as used, and the node would reject keys that fit.
+ */
+const RETURNS_GAPS_BELOW_BYTES = 1024 * MIB;
+
 const USUAL: Readonly<Record<string, string>> = Object.fromEntries([
   // Collect the young generation after this many allocated bytes, regardless of the heap size.
   ["BUN_JSC_gcMaxHeapSize", `${24 * MIB}`],
@@ -77,5 +83,7 @@ export function heapSettings(
   isBuiltInStore = false,
 ): Readonly<Record<string, string>> {
   if (memoryBytes > 0 && memoryBytes <= SMALL_MEMORY_BYTES_MAX) return { ...USUAL, ...SMALL };
-  return isBuiltInStore ? { ...USUAL, ...BUILT_IN_STORE } : USUAL;
+  const settings = isBuiltInStore ? { ...USUAL, ...BUILT_IN_STORE } : USUAL;
+  const returnsGaps = memoryBytes > 0 && memoryBytes < RETURNS_GAPS_BELOW_BYTES;
+  return returnsGaps ? { ...settings, ["MIMALLOC_PURGE_HOLES"]: "1" } : settings;
 }

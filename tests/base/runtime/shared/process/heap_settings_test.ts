@@ -15,6 +15,11 @@ describe("heapSettings", () => {
     assert.deepEqual(delays, [undefined, "100", "100", undefined]);
   });
 
+  it("makes the allocator return the gaps between values only below a limit of 1 GiB", () => {
+    const given = [0, 640, 1024].map((size) => heapSettings(size * MIB)["MIMALLOC_PURGE_HOLES"]);
+    assert.deepEqual(given, [undefined, "1", undefined]);
+  });
+
   it("collects garbage more often only if the node certainly runs the built-in store", () => {
     const youngMiB = (args: string[], environment = {}, limitMiB = 0) => {
       const settings = heapSettings(limitMiB * MIB, usesBuiltInStore(args, environment));
