@@ -8,13 +8,14 @@ import { ByteSource } from "../../../src/core/state_machine/byte_source.ts";
 import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
 import { SqlWithKeys } from "../../../src/server/sql/sql_with_keys.ts";
 import { emptyDatabase } from "../../../src/stores/sql/pages/database_header.ts";
+import { FRAME_BYTES, FRAME_HEADER_BYTES } from "../../../src/stores/sql/pages/wal_format.ts";
 import { decodeFailure } from "../../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS, PAGE_BYTES } from "../../../src/stores/sql/protocol/sql_limits.ts";
 import { sqlFailure } from "../../../src/tools/cli/commands/sql/sql_failure.ts";
 import { uploadDatabase } from "../../../src/tools/cli/commands/sql/upload_database.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
-import { pipelineOf, StandIn } from "./simulation/stand_in.ts";
+import { pipelineOf, replyOf, StandIn } from "./simulation/stand_in.ts";
 
 const MIB = 2 ** 20;
 const TABLE_PAGES = 600;
@@ -63,6 +64,13 @@ async function startCluster() {
     leader,
     sql,
     filesOf,
+    /** Starts a transaction that runs a short statement every 100 ms, and never ends. */
+    async runTransaction(): Promise<void> {
+      const { baton: first } = replyOf(await send(pipelineOf(["BEGIN", "INSERT 2"])));
+      for (let baton = first;; await sleep(runtime.clock, 100)) {
+        baton = replyOf(await send(pipelineOf(["SELECT"], baton))).baton;
+      }
+    },
     elections: () => Math.max(...world.cluster.nodes.map(termOf)) - firstTerm,
     /** Keeps the leader's log busy. */
     async putKeys(): Promise<void> {
@@ -176,6 +184,18 @@ describe("a leader with a slow disk", () => {
     assert.equal(elections(), 0);
   });
 
+  it("stays while it syncs the WAL of a large transaction with short statements", async () => {
+    const { world, leader, runTransaction, filesOf, elections } = await startSlowCluster(4_000);
+    runTransaction().catch(() => {});
+    await world.pass(1_000);
+    // Unlike SQLite, the stand-in writes no frame before the commit.
+    const frame = new Uint8Array(FRAME_BYTES).fill(1, FRAME_HEADER_BYTES);
+    const { file } = filesOf(leader).syncs.wal!;
+    file.write(new Array(4_200).fill(frame), await world.settle(file.size()));
+    await world.pass(25_000);
+    assert.equal(elections(), 0);
+  });
+
   it("stays during an import", async () => {
     const { world, upload, elections } = await startSlowCluster(2_500);
     await world.settle(upload(IMPORT_MIB));
@@ -190,6 +210,15 @@ describe("a leader whose disk hangs", () => {
     for (let count = 0; count < 8; count += 1) {
       sql("BEGIN", "INSERT 2", "SELECT slow 500", "COMMIT").catch(() => {});
     }
+    await world.pass(1_000);
+    leader.machine.disk.stall(60_000);
+    assert.ok(await msUntilReplaced() <= 3_000);
+  });
+
+  it("is replaced within three seconds during a long but small transaction", async () => {
+    const { world, leader, runTransaction, putKeys, msUntilReplaced } = await startCluster();
+    void putKeys();
+    runTransaction().catch(() => {});
     await world.pass(1_000);
     leader.machine.disk.stall(60_000);
     assert.ok(await msUntilReplaced() <= 3_000);

@@ -101,6 +101,7 @@ export class Watchdog {
     this.#scheduler.probeWaitingReads();
     if (!this.#isCheckingDisk) void this.#checkDisk();
     this.#syncLongWrite();
+    this.#syncLongTransaction(nowMs);
     this.#syncChangedWal(nowMs);
   }
 
@@ -184,15 +185,28 @@ export class Watchdog {
     if (this.#committer === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
     if (worker.tasks[0]!.isCheckpoint) return database.syncInBackground();
     this.#committer.needsWalSync = true;
-    if (wal?.isSyncing && !this.#isCheckingWal) void this.#trackBulkSync(wal, this.#committer);
+    if (wal?.isSyncing && !this.#isCheckingWal) void this.#syncIfBulk(wal, this.#committer);
     wal?.syncInBackground();
   }
 
-  /** Counts a slow sync of the WAL as a bulk write if the running transaction is large. */
-  async #trackBulkSync({ pendingSyncs }: SyncedFile, { latestPosition }: Committer): Promise<void> {
+  /** A transaction of short statements, such as a CSV import, can write as much as a long task. */
+  #syncLongTransaction(nowMs: number): void {
+    const { holder } = this.#scheduler.lock;
+    const { wal } = this.#files.syncs;
+    if (this.#committer === undefined || wal === null || this.#isCheckingWal) return;
+    if (holder?.state !== "writing" || nowMs - holder.stateSinceMs < LONG_WRITE_MS) return;
+    const isActive = nowMs - holder.lastStatementAtMs < LONG_WRITE_MS;
+    if (isActive || wal.isSyncing) void this.#syncIfBulk(wal, this.#committer);
+  }
+
+  /** If the running transaction is large, syncs the WAL, and counts that as a bulk write. */
+  async #syncIfBulk(wal: SyncedFile, { latestPosition }: Committer): Promise<void> {
     const { syncs, bulkWrites } = this.#files;
     this.#isCheckingWal = true;
-    if (await hasBulkTransaction(syncs, latestPosition)) await bulkWrites.track(pendingSyncs);
+    if (await hasBulkTransaction(syncs, latestPosition)) {
+      wal.syncInBackground();
+      await bulkWrites.track(wal.pendingSyncs);
+    }
     this.#isCheckingWal = false;
   }
 
