@@ -267,6 +267,9 @@ export class PageFiles {
   async #replaceRecord(mark: Uint8Array): Promise<void> {
     const { files, dataPath } = this.context;
     const state = copyState(this.state);
+    const slots = this.journal.pagesToMove().map(({ content }) => content as number);
+    const loading = this.#loader.loadSlots(slots);
+    if (loading !== null) await loading;
     this.journal.compact();
     this.journal.write(journalPagesOf([state]));
     // Until the record is replaced, a crash can return to any of these states.

@@ -135,14 +135,19 @@ export class PageJournal {
    * slots stay intact for the last saved record, until the next `keepOnly`.
    */
   compact(): void {
-    const usedCount = this.#slots.length - this.#freeSlots.length;
-    if (!this.isLargerThanNeeded(usedCount)) return;
-    const pages = this.#slots.slice(usedCount).filter((page) => page !== null);
-    for (const page of pages.slice(0, Math.min(MOVED_PAGES_MAX, this.#freeSlots.length))) {
+    for (const page of this.pagesToMove()) {
       const oldSlot = page.content as number;
       this.#writeToFreeSlots([page], [this.read(page)]);
       this.#slots[oldSlot] = null;
     }
+  }
+
+  /** Returns the pages that `compact` would copy now. */
+  pagesToMove(): JournalPage[] {
+    const usedCount = this.#slots.length - this.#freeSlots.length;
+    if (!this.isLargerThanNeeded(usedCount)) return [];
+    const pages = this.#slots.slice(usedCount).filter((page) => page !== null);
+    return pages.slice(0, Math.min(MOVED_PAGES_MAX, this.#freeSlots.length));
   }
 
   /** Frees the slots of all other pages. Do not call `write` until the promise has settled. */

@@ -46,7 +46,17 @@ export class PageLoader {
   /** Returns null if there is nothing to wait for. The promise never rejects. */
   load(numbers: readonly number[], state: PageState): Promise<void> | null {
     if (numbers.length <= UNLOADED_PAGES_MAX) return null;
-    const runs = this.#runsOf(numbers, state);
+    return this.#loadRuns(this.#runsOf(numbers, state));
+  }
+
+  /** Like `load`, for slots of the journal. */
+  loadSlots(slots: readonly number[]): Promise<void> | null {
+    const runs: Run[] = [];
+    for (const slot of slots) this.#addPage(runs, this.#options.journal, slot * PAGE_BYTES);
+    return this.#loadRuns(runs);
+  }
+
+  #loadRuns(runs: Run[]): Promise<void> | null {
     const bytes = runs.reduce((sum, { start, end }) => sum + end - start, 0);
     if (bytes <= UNLOADED_PAGES_MAX * PAGE_BYTES || this.#areCached(runs)) return null;
     return this.#readInBackground(runs);
@@ -59,13 +69,16 @@ export class PageLoader {
       const isInMemory = typeof slot === "object";
       if (isInMemory || number > state.pageCount) continue;
       const file = slot === undefined ? this.#options.database : this.#options.journal;
-      const start = (slot ?? number - 1) * PAGE_BYTES;
-      const last = runs.at(-1);
-      const continuesRun = last?.file === file && last.end === start;
-      if (continuesRun && last.end - last.start < this.#scratch.length) last.end += PAGE_BYTES;
-      else runs.push({ file, start, end: start + PAGE_BYTES });
+      this.#addPage(runs, file, (slot ?? number - 1) * PAGE_BYTES);
     }
     return runs;
+  }
+
+  #addPage(runs: Run[], file: File, start: number): void {
+    const last = runs.at(-1);
+    const continuesRun = last?.file === file && last.end === start;
+    if (continuesRun && last.end - last.start < this.#scratch.length) last.end += PAGE_BYTES;
+    else runs.push({ file, start, end: start + PAGE_BYTES });
   }
 
   /**

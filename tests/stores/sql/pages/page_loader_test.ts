@@ -93,6 +93,19 @@ describe("a cold page cache", () => {
     assert.equal(await host.longestBlockMs(flush(machine)), READ_MS);
   });
 
+  it("blocks a save for at most one read, even if it compacts the journal", async () => {
+    const { host, machine } = await opened();
+    const { journal } = machine.files;
+    host.patch(machine, ALL);
+    await host.run(host.save());
+    host.patch(machine, ALL);
+    await host.makeCold(machine, READ_MS);
+    journal.slotsKept = 0;
+    const blockedMs = await host.longestBlockMs(host.save());
+    assert.ok(blockedMs <= READ_MS, `the save blocked the node for ${blockedMs} ms`);
+    assert.equal(journal.fileBytes, ALL.length * PAGE_BYTES);
+  });
+
   it("makes the hints of live queries skip a long record", async () => {
     const { host, machine } = await opened();
     const commit = (pages: ReadonlyMap<number, Uint8Array>): void => {
