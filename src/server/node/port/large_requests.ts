@@ -29,6 +29,8 @@ export const LARGE_BODY_BYTES: number = 128 * 1024;
 export const REQUEST_COPIES = { command: 5, sql: 12 };
 
 const STALL_MS = 1_000;
+/** After this time, only the end of a body is progress. A slow upload needs its copies only then. */
+const SLOW_UPLOAD_MS = 4_000;
 /** If the stalled requests hold this share of the limit, even the oldest request must fit. */
 const STALLED_SHARE_MAX = 1 / 16;
 const CHECK_MS = 50;
@@ -49,6 +51,8 @@ interface Entry {
   receivedBytes: number;
   /** The time of the arrival, of the start, or of the latest progress. */
   atMs: number;
+  /** The time of the first progress. */
+  firstProgressMs?: number;
   /** Null after the request has started. The argument is the reason for a rejection. */
   endWait: ((rejection: string | null) => void) | null;
 }
@@ -99,7 +103,11 @@ export class LargeRequests {
       received: (bytes) => {
         if (bytes - entry.receivedBytes < LARGE_BODY_BYTES) return;
         entry.receivedBytes = bytes;
-        entry.atMs = this.#clock.nowMs();
+        const nowMs = this.#clock.nowMs();
+        entry.firstProgressMs ??= nowMs;
+        const isSlow = nowMs - entry.firstProgressMs >= SLOW_UPLOAD_MS;
+        const isEnding = entry.bytes - bytes < LARGE_BODY_BYTES;
+        if (!isSlow || isEnding) entry.atMs = nowMs;
       },
       release: () => {
         if (this.#entries.delete(entry) && this.#timer !== null) this.#scheduleCheck(0);

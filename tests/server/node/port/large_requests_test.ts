@@ -81,6 +81,19 @@ describe("LargeRequests", () => {
     assert.equal(next.state, "running");
   });
 
+  it("lets a request pass a slow upload, which counts again when it is complete", () => {
+    const { enqueue, pass } = sqlNode();
+    const [slow, fast] = [enqueue(), enqueue()];
+    for (let step = 1; step <= 14; step += 1) {
+      pass(500);
+      slow.received(step * 150_000);
+    }
+    assert.equal(fast.state, "running");
+    fast.release();
+    slow.received(UPLOAD_BYTES);
+    assert.equal(enqueue().state, "waiting");
+  });
+
   it("does not pile up stalled requests, and finally rejects the waiting ones", () => {
     const { enqueue, pass, reports } = sqlNode(256, 150);
     const all = [enqueue(), enqueue(), enqueue()];
