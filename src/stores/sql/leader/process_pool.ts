@@ -40,6 +40,8 @@ const START_RETRY_MS = 5_000;
 const PRIVATE_PROCESSES_MAX = 8;
 /** The memory of a process that runs ordinary statements. */
 const PROCESS_BYTES = 48 * 1024 * 1024;
+/** After a read has run this long, a read that must run alone no longer holds up the others. */
+const LONG_READ_MS = 2_000;
 const LARGE_BODY_BYTES = 1024 * 1024;
 /** The copies of a request in this process and in the one that runs it. */
 const BODY_COPIES = 8;
@@ -132,6 +134,12 @@ export class ProcessPool {
   /** True if reads wait because of the memory limit. */
   get isShortOfMemory(): boolean {
     return this.#isLoneReadRunning || !this.#hasMemoryForProcess;
+  }
+
+  /** True if a read that must run alone would wait long, and there is memory for other reads. */
+  get defersLoneRead(): boolean {
+    const isLong = (worker: Worker): boolean => this.runningMs(worker) >= LONG_READ_MS;
+    return this.#withPurpose("reads").some(isLong) && this.#hasMemoryForProcess;
   }
 
   pickForLiveQuery(): Worker | null {

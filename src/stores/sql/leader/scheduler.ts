@@ -89,6 +89,8 @@ export class Scheduler {
     /** These writes have had the lock before, so they go first. */
     skippedWrites: new ArrayQueue<Job>(),
     writes: new ArrayQueue<Job>(),
+    /** The reads that have lacked memory, and must run alone. */
+    loneReads: new ArrayQueue<Job>(),
     reads: new ArrayQueue<Job>(),
     transactions: new ArrayQueue<Job>(),
     live: new ArrayQueue<Job>(),
@@ -144,7 +146,8 @@ export class Scheduler {
     const startsAtOnce = !mayWrite && this.pool.isIdle;
     if (startsAtOnce && firstHead(call.pipeline) === "read") committer.requestRound(job.round);
     if (stream.worker !== null) this.#run(job, stream.worker, mayWrite);
-    else (mayWrite ? this.#queues.writes : this.#queues.reads).add(job);
+    else if (mayWrite) this.#queues.writes.add(job);
+    else (call.hasLackedMemory ? this.#queues.loneReads : this.#queues.reads).add(job);
     this.dispatch();
   }
 
@@ -152,8 +155,9 @@ export class Scheduler {
   dispatch(): void {
     if (this.#isStopped) return;
     if (this.#deferredReplies.length > 0) this.#retryDeferredReplies();
-    const { skippedWrites, writes, reads, transactions, live } = this.#queues;
-    if (skippedWrites.size + writes.size + reads.size + transactions.size + live.size === 0) return;
+    const { skippedWrites, writes, loneReads, reads, transactions, live } = this.#queues;
+    const readCount = loneReads.size + reads.size + transactions.size + live.size;
+    if (skippedWrites.size + writes.size + readCount === 0) return;
     const { pool, lock } = this;
     const pickWriter = ({ call, stream }: Job): Worker | null => {
       if (this.#awaitsPreviousWrite) return null;
@@ -168,7 +172,10 @@ export class Scheduler {
       if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
     }
     if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
-    this.#startJobs(reads, false, ({ call }) => pool.pickReader(call));
+    const pickReader = ({ call }: Job): Worker | null => pool.pickReader(call);
+    const prefersLoneReads = loneReads.size > 0 && !pool.defersLoneRead;
+    if (prefersLoneReads) this.#startJobs(loneReads, false, pickReader);
+    if (!prefersLoneReads || loneReads.size === 0) this.#startJobs(reads, false, pickReader);
     this.#startJobs(transactions, false, () => pool.pickForTransaction());
     if (live.size > 0) this.#startJobs(live, false, () => pool.pickForLiveQuery());
   }

@@ -1738,6 +1738,17 @@ describe("the SQL service near its memory limit", () => {
     assert.deepEqual(finished, ["other ok", "repeated ok", "later ok"]);
   });
 
+  it("does not hold up other reads while a repeated read waits for a report", async () => {
+    const { host, send, run, promptly, runOutOfMemory } = await limited(300);
+    void send("SELECT slow 4000; close");
+    await host.advance(300);
+    const repeated = send("SELECT slow 500; close");
+    await runOutOfMemory();
+    await host.advance(2_000);
+    assert.equal(codesOf(await promptly(() => run("SELECT; close"))), "ok");
+    assert.equal(codesOf(await host.run(repeated)), "ok");
+  });
+
   it("fails a read whose second process yields too, and names the limit", async () => {
     const { host, send, list, runOutOfMemory } = await limited(500);
     const reply = send("SELECT forever; close");
