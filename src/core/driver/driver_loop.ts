@@ -269,6 +269,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       void this.witness.pollFreeSpace().then(() => this.logWriter.reportSpace());
     } else if (this.appliedIndex > 0) this.snapshotTaker.withholdLogStart();
     this.diskSpace.start();
+    if (this.#options.gate.store.database !== null) this.#options.log.expectColdBlocks?.();
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
   }

@@ -69,6 +69,8 @@ export class SegmentStore {
   readonly #logId: Uint8Array;
   readonly #options: SegmentStoreOptions;
   readonly spares: SpareSegments;
+  /** See `#writeAtEnd`. It doubles the copied bytes of small appends. */
+  fillsBlocks = false;
   #nextSequence: number;
   #meanUnitBytes = 0;
 
@@ -123,7 +125,7 @@ export class SegmentStore {
       segment.file.forget(0, segment.end);
       segment.cacheEvictedOffset = segment.end;
     }
-    writeAtEnd(segment, unit, segment.end);
+    this.#writeAtEnd(segment, unit, segment.end);
     segment.addUnit(unit, batches);
     this.#meanUnitBytes += (unit.bytes - this.#meanUnitBytes) / MEAN_UNITS;
     const largeBytes = Math.min(LARGE_UNIT_BYTES, this.#options.segmentBytes / 64);
@@ -149,7 +151,7 @@ export class SegmentStore {
       segment.bytesLeft >= 0,
       () => `the seal does not fit: ${segment.bytesLeft} bytes are left`,
     );
-    writeAtEnd(segment, unit, segment.end);
+    this.#writeAtEnd(segment, unit, segment.end);
     await syncFile(segment.file);
   }
 
@@ -246,7 +248,7 @@ export class SegmentStore {
     const segment = new Segment(file, { ...header, checksum: encoded.checksum });
     const staged = { segment, path, isInPlace };
     await this.#discardIfDiskFull(staged, () => {
-      writeAtEnd(segment, { parts: [encoded.bytes], bytes: SEGMENT_HEADER_BYTES }, 0);
+      this.#writeAtEnd(segment, { parts: [encoded.bytes], bytes: SEGMENT_HEADER_BYTES }, 0);
       return syncFile(file);
     });
     return staged;
@@ -262,6 +264,26 @@ export class SegmentStore {
       await this.spares.discard({ file, path });
       throw new NoSpaceError(header.segmentBytes, error);
     }
+  }
+
+  /**
+   * Appends to the written part of a segment. If the data reaches a new block, `fillsBlocks` writes
+   * the zeros in the rest of that block again. The system would otherwise read an uncached block
+   * first, and the event loop would wait behind everything in the disk's queue.
+   */
+  #writeAtEnd(
+    { file, header }: Segment,
+    { parts, bytes }: { readonly parts: readonly Uint8Array[]; readonly bytes: number },
+    start: number,
+  ): void {
+    const blockBytes = ZERO_BLOCK.length;
+    const end = start + bytes;
+    const blockEnd = Math.ceil(end / blockBytes) * blockBytes;
+    const isNewBlock = blockEnd - blockBytes >= start;
+    const zeroBytes = isNewBlock && this.fillsBlocks
+      ? Math.min(blockEnd, header.segmentBytes) - end
+      : 0;
+    file.write(zeroBytes > 0 ? [...parts, ZERO_BLOCK.subarray(0, zeroBytes)] : parts, start);
   }
 
   /** Starts again if the spare file was deleted or replaced, because it holds no needed data. */
@@ -310,22 +332,4 @@ function damagedSegmentError({ file }: Segment, offset: number): Error {
   return new Error(
     `Cannot copy "${file.path}": the file was damaged at offset ${offset} after it was opened`,
   );
-}
-
-/**
- * Appends to the written part of a segment. If the data reaches a new block, the zeros in the rest
- * of that block are written again. The system would otherwise read an uncached block first, and the
- * event loop would wait behind everything in the disk's queue.
- */
-function writeAtEnd(
-  { file, header }: Segment,
-  { parts, bytes }: { readonly parts: readonly Uint8Array[]; readonly bytes: number },
-  start: number,
-): void {
-  const blockBytes = ZERO_BLOCK.length;
-  const end = start + bytes;
-  const blockEnd = Math.ceil(end / blockBytes) * blockBytes;
-  const isNewBlock = blockEnd - blockBytes >= start;
-  const zeroBytes = isNewBlock ? Math.min(blockEnd, header.segmentBytes) - end : 0;
-  file.write(zeroBytes > 0 ? [...parts, ZERO_BLOCK.subarray(0, zeroBytes)] : parts, start);
 }

@@ -182,6 +182,15 @@ export class SegmentedLog implements Log {
   }
 
   /**
+   * See {@linkcode Log.expectColdBlocks}.
+   *
+   * @ignore
+   */
+  expectColdBlocks(): void {
+    this.#store.fillsBlocks = true;
+  }
+
+  /**
    * See {@linkcode Log.bytesAfter}.
    *
    * @ignore
