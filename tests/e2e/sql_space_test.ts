@@ -21,10 +21,10 @@ function nullIfFull(error: HranaError): null {
   throw error;
 }
 
-/** Sends all chunks of a file of 36 MiB except the last. */
+/** Sends all chunks of a file of 32 MiB except the last. */
 async function abandonImport({ client }: SqlCluster, importId: number): Promise<void> {
   const chunkPages = IMPORT_CHUNK_BYTES / PAGE_BYTES;
-  const pageCount = 36 * chunkPages;
+  const pageCount = 32 * chunkPages;
   for (let firstPage = 1; firstPage + chunkPages <= pageCount; firstPage += chunkPages) {
     const pages = new Uint8Array(randomBytes(IMPORT_CHUNK_BYTES));
     if (firstPage === 1) pages.set(withCounts(emptyDatabase(), pageCount, pageCount));
@@ -83,7 +83,8 @@ describe("the advice of a refused SQL change", () => {
       await cluster.execute("DELETE FROM t WHERE id > 9000");
       assertExit(await cluster.base.run(["snapshot", "trigger"]), 0);
 
-      // Each attempt leaves 35 MiB in the log. The update discards the pages of the last one.
+      // Each attempt leaves 31 MiB in the log. Together they take the space of the next snapshot,
+      // but do not fill the disk. The update discards the pages of the last one.
       for (const importId of [1, 2, 3, 4]) await abandonImport(cluster, importId);
       await cluster.execute("UPDATE t SET body = x'00' WHERE id = 1");
       const refusal: HranaError = await eventually({
