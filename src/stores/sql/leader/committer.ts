@@ -107,6 +107,11 @@ export class Committer {
     return this.#startedRound + 1;
   }
 
+  /** The size of the reported transactions that the cluster has not committed yet. */
+  get uncommittedBytes(): number {
+    return framesBetween(this.#committedPosition, this.latestPosition) * PAGE_BYTES;
+  }
+
   /** False if SQLite may lack an applied change, such as a proposal that was reported as lost. */
   get isUpToDate(): boolean {
     return this.#files.state.version === this.#committedVersion;

@@ -91,7 +91,9 @@ export class OpenDatabase {
   end(writeFailure: SqlFailure | null = null): void {
     // Each attempt at a large change leaves its parts in the log, so only the client may repeat it.
     const { host, machine } = this.#parts;
-    const isLarge = machine.stagedBytes > SPACE_CHECK_BYTES;
+    // The staged pages may instead belong to an abandoned import.
+    const isLarge =
+      Math.min(machine.stagedBytes, this.#committer.uncommittedBytes) > SPACE_CHECK_BYTES;
     if (isLarge && host.diskSpace?.isFreeingSpace()) writeFailure ??= AWAITS_SNAPSHOT;
     this.isEnded = true;
     this.#committer.stop();

@@ -860,6 +860,24 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual([codesOf(await host.run(late)), await list()], ["ok", [2]]);
   });
 
+  it("repeats a small write that the freeing of space has ended beside an abandoned import", async () => {
+    const { host, node, machine, standIn, send, list } = await started();
+    Object.defineProperty(machine, "stagedBytes", { value: 2 ** 25 });
+    const { propose, clock } = node;
+    node.propose = (command) => sleep(clock, 1_000).then(() => propose(command));
+    const writes = Promise.all([
+      send("INSERT 1; close"),
+      sleep(clock, 100).then(() => send("INSERT 2; close")),
+    ]);
+    await host.advance(500);
+    let isFreeing = true;
+    Object.assign(node, { diskSpace: { ...hostDiskSpace(), isFreeingSpace: () => isFreeing } });
+    for (const process of standIn.processes) process.kill();
+    await host.advance(100);
+    isFreeing = false;
+    assert.deepEqual([(await host.run(writes)).map(codesOf), await list()], [["ok", "ok"], [1, 2]]);
+  });
+
   it("decides on each concurrent write separately while only deletions are admitted", async () => {
     const { host, node, standIn, send, run } = await started();
     standIn.planUpdate = planUpdate;
