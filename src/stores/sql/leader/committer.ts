@@ -209,6 +209,8 @@ export class Committer {
   /** Proposes a large change in parts, so that it does not delay heartbeats. */
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
+    // A receipt that arrives after the first `await` belongs to a commit after `target`.
+    const receipts = this.#parts.machine.areReceiptsOn ? this.#receipts.take() : null;
     const changePages = framesBetween(this.#committedPosition, target);
     if (changePages > this.#parts.sizeLimits().changePages) {
       await this.#requireSpace(changePages, target);
@@ -219,8 +221,6 @@ export class Committer {
     }
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
-    // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
-    const receipts = this.#parts.machine.areReceiptsOn ? this.#receipts.take() : null;
     const { bulkWrites } = this.#files;
     const window = new PartWindow<Uint8Array>(this.#parts.host.clock, {
       attempt: (command) => bulkWrites.track(this.#proposeEarly(command)),
