@@ -74,6 +74,10 @@ describe("simulate", () => {
     });
   }
 
+  it("sends no newer format to a node that has restarted with an older binary", async () => {
+    assert.equal((await replayable({ seed: 657619 })).undecidedKeys, 0);
+  });
+
   it("rejects a witness that would have no vote", async () => {
     const options = { seed: 1, durationMs: 0, witness: true, nodeCount: 4 };
     await assert.rejects(simulate(options), /witness with 4 nodes: use 3, 5/);

@@ -21,7 +21,7 @@
 import type { AppendEntriesRequest, InstallSnapshotRequest } from "../consensus/messages.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Index, Term } from "../../base/types.ts";
-import type { Hello } from "../wire/messages/hello.ts";
+import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
 import type { PeerAddress, PeerCounts, TransportHandler } from "./transport.ts";
 
@@ -46,7 +46,9 @@ export interface BulkLaneOptions {
   /** Entries use the bulk lane if the main connection would have more bytes than this in flight. */
   readonly unreceivedBytesMax: number;
   readonly handler: Pick<TransportHandler, "hello" | "sentAhead">;
-  /** Called if an established bulk connection ends. Messages sent on it may be lost. */
+  /** Returns the peer's handshake response on the main connection. */
+  readonly mainReply: () => HelloReply | null;
+  /** Called if messages for the bulk connection may have been lost. */
   readonly onBroken: (error: Error) => void;
 }
 
@@ -138,7 +140,13 @@ export class BulkLane implements PeerConnectionOwner {
     return { ...handler.hello(peer.id), role: "bulk" };
   }
 
-  replyReceived(connection: PeerConnection): void {
+  replyReceived(connection: PeerConnection, reply: HelloReply): void {
+    const { mainReply, onBroken, peer } = this.#options;
+    // The main connection can be half open. Only its handshake checks which formats a process reads.
+    if (reply.refusal === "none" && reply.process?.id !== mainReply()?.process?.id) {
+      this.reset();
+      return onBroken(new Error(`Peer ${peer.id} has restarted, reconnecting`));
+    }
     // The connection counts as established only after this callback returns.
     this.#options.runtime.clock.defer(() => {
       if (connection === this.#connection && connection.isOpen) this.#sendHeldMessages(connection);

@@ -23,7 +23,7 @@ import type { TransportHandler } from "./transport.ts";
 const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
-export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "onBroken"> {
+export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "mainReply" | "onBroken"> {
   readonly handler: Omit<TransportHandler, "message" | "peerDown" | "failed">;
   /** Called if a connection fails or the peer rejects it. */
   readonly failed: (error: Error) => void;
@@ -55,6 +55,7 @@ export class PeerLink implements PeerConnectionOwner {
     });
     this.#bulkLane = new BulkLane({
       ...options,
+      mainReply: () => this.helloReply,
       onBroken: (error) => this.#connection?.fail(error),
     });
     this.#dial();

@@ -16,6 +16,7 @@ import { type HelloReply, KEEPALIVE_PROTOCOL } from "../../../src/core/wire/mess
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
   helloFrom,
+  instanceOf,
   PORT,
   type RawEnd,
   RawListener,
@@ -311,6 +312,21 @@ describe("PeerLink", () => {
       assert.deepEqual([world.events, world.errors], [["connected"], []]);
     });
   }
+
+  it("sends no large message to a process that has not accepted the main connection", async () => {
+    const world = new LinkWorld("restarted");
+    const listening = world.peer.listen(world, world.peerRuntime, (end) => {
+      const process = { id: instanceOf(Math.min(world.peer.ends.length, 2)), uptimeMs: 1 };
+      end.write(replyBytes({ ...replyOf(2), protocol: KEEPALIVE_PROTOCOL, process }));
+    });
+    await world.settle(listening);
+    const link = world.link();
+    await world.until(() => link.isConnected);
+    sendEntry(link, 500_000, 1);
+    await world.pass(SILENCE_MS / 2);
+    assert.deepEqual(world.events, ["connected", "lost", "connected"]);
+    assert.deepEqual(world.peer.ends[1]!.types, ["hello"]);
+  });
 
   it("opens no second connection for large messages on a fast network", async () => {
     const world = new LinkWorld("quick");
