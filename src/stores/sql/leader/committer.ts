@@ -215,10 +215,8 @@ export class Committer {
     if (changePages > this.#parts.sizeLimits().changePages) {
       await this.#requireSpace(changePages, target);
     }
+    if (changePages * PAGE_BYTES > SPACE_CHECK_BYTES) await this.#makeSpace(changePages, target);
     if (this.#parts.host.diskSpace?.isRestricted()) await this.#requireDeletion(target);
-    else if (changePages * PAGE_BYTES > SPACE_CHECK_BYTES) {
-      await this.#awaitSnapshot(changePages, target);
-    }
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     const { bulkWrites } = this.#files;
@@ -280,7 +278,7 @@ export class Committer {
   /** Throws unless a change shrinks the file, or frees pages for a later `VACUUM`. */
   async #requireDeletion(target: WalPosition): Promise<void> {
     // Every change discards an incomplete one, which frees its pages.
-    if (this.#parts.machine.hasIncompleteChange) return;
+    if (this.#parts.machine.stagedBytes > 0) return;
     const before = this.#files.read(1);
     const after = await this.#wal.firstPageAt(this.#committedPosition, target) ?? before;
     const isSmaller = databaseBytes(after) < databaseBytes(before);
@@ -289,7 +287,7 @@ export class Committer {
   }
 
   /** Waits for a snapshot if none would fit after the change. */
-  async #awaitSnapshot(changePages: number, target: WalPosition): Promise<void> {
+  async #makeSpace(changePages: number, target: WalPosition): Promise<void> {
     const { clock, diskSpace } = this.#parts.host;
     const counts = {
       before: this.#files.state.pageCount,
@@ -297,11 +295,21 @@ export class Committer {
     };
     const bytes = bytesTakenBy(changePages, counts);
     if (bytes === 0) return;
+    if (this.#parts.machine.stagedBytes > 0) await this.#discardIncompleteChange();
     await diskSpace?.prepareChange(bytes);
     while (diskSpace?.isFreeingSpace()) {
       if (this.#isStopped) throw new SupersededError();
       await sleep(clock, RETRY_MS);
     }
+  }
+
+  /**
+   * Proposes an empty first part, which frees the pages of an earlier change that has not completed.
+   * With those pages, no snapshot may fit, and each retry of that change would lengthen the log.
+   */
+  #discardIncompleteChange(): Promise<void> {
+    const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
+    return this.#propose(this.#encoder.finish({ ...change, part: 0, pageCount: 0 }));
   }
 
   /** The reads that followers have answered themselves would fill the queue during a large change. */
