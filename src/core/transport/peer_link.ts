@@ -23,7 +23,8 @@ import type { TransportHandler } from "./transport.ts";
 const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
-export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "mainReply" | "onBroken"> {
+export interface PeerLinkOptions
+  extends Omit<BulkLaneOptions, "handler" | "mainReply" | "onBroken"> {
   readonly handler: Omit<TransportHandler, "message" | "peerDown" | "failed">;
   /** Called if a connection fails or the peer rejects it. */
   readonly failed: (error: Error) => void;

@@ -13,9 +13,11 @@ import type { PageState } from "./page_state.ts";
 
 /** The event loop may wait for this many pages from the files. */
 const UNLOADED_PAGES_MAX = 8;
-/** A read that takes longer than this has gone to a slow disk. */
+/** A read that takes longer than this has gone to a slow disk, or has waited for a busy CPU. */
 const SLOW_READ_MS = 1;
-/** How long loads use other threads after a slow read. */
+/** A busy CPU rarely delays a read for longer than `delayMs`, or twice within `intervalMs`. */
+const BUSY_CPU = { delayMs: 20, intervalMs: 500 };
+/** How long loads use other threads after the disk has been slow. */
 const COLD_MS = 10_000;
 const CONCURRENT_READS = 4;
 
@@ -37,6 +39,7 @@ interface PageLoaderOptions {
 export class PageLoader {
   readonly #options: PageLoaderOptions;
   readonly #scratch = new Uint8Array(SLICE_PAGES * PAGE_BYTES);
+  #slowReadEndMs = -Infinity;
   #coldUntilMs = -Infinity;
 
   constructor(options: PageLoaderOptions) {
@@ -98,12 +101,19 @@ export class PageLoader {
       }
       const endMs = clock.nowMs();
       if (endMs - startMs > SLOW_READ_MS) {
-        this.#coldUntilMs = endMs + COLD_MS;
+        this.#noteSlowRead(startMs, endMs);
         return false;
       }
       startMs = endMs;
     }
     return true;
+  }
+
+  #noteSlowRead(startMs: number, endMs: number): void {
+    const isLong = endMs - startMs > BUSY_CPU.delayMs;
+    const isRepeated = startMs - this.#slowReadEndMs < BUSY_CPU.intervalMs;
+    if (isLong || isRepeated) this.#coldUntilMs = endMs + COLD_MS;
+    this.#slowReadEndMs = endMs;
   }
 
   /**

@@ -47,6 +47,19 @@ describe("the load of an entry's pages", () => {
     assert.equal(machine.preload(command), null);
   });
 
+  for (const [readMs, expected] of [[READ_MS, [READ_MS, READ_MS, 0]], [30, [30, 0, 0]]] as const) {
+    it(`stops timing reads after a long or repeated delay, with reads of ${readMs} ms`, async () => {
+      const { host, machine } = await opened();
+      const command = patchOf(machine, SCATTERED.slice(0, 9));
+      const blocks = [];
+      for (let count = 0; count < 3; count += 1) {
+        await host.makeCold(machine, readMs);
+        blocks.push(await host.longestBlockMs(machine.preload(command)!));
+      }
+      assert.deepEqual(blocks, expected);
+    });
+  }
+
   it("ignores read errors", async () => {
     const { host, machine } = await opened();
     const command = patchOf(machine, SCATTERED);
