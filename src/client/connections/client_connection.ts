@@ -790,10 +790,12 @@ export class ClientConnection {
 
   /** Returns the time of the next check. */
   #checkLiveness(nowMs: number): number {
-    const quietMs = nowMs - Math.max(this.#waitStartMs, this.#probeWaitStartMs ?? 0);
-    if (quietMs < this.#probeAfterMs) return nowMs + this.#probeAfterMs - quietMs;
+    const quietSinceMs = Math.max(this.#waitStartMs, this.#probeWaitStartMs ?? 0);
+    // Compare the time that is returned, because a rounded difference could make it `nowMs` forever.
+    const checkAtMs = quietSinceMs + this.#probeAfterMs;
+    if (nowMs < checkAtMs) return checkAtMs;
     // If this process was paused, responses may be waiting unread, so wait one more interval.
-    const selfPaused = quietMs > 2 * this.#probeAfterMs;
+    const selfPaused = nowMs - quietSinceMs > 2 * this.#probeAfterMs;
     if (this.#probeWaitStartMs !== null && !selfPaused) {
       const reason = noResponseReason(
         `unresponsive for ${Math.round(nowMs - this.#waitStartMs)} ms`,

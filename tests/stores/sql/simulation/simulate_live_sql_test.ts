@@ -6,8 +6,11 @@ import { simulateLiveSql } from "./simulate_live_sql.ts";
 
 /** In these seeds, a member with corrupt data blocks the upgrade of the format. */
 const BLOCKED_UPGRADE_SEEDS = [5061, 5070, 5079, 5109, 5133];
-/** In this seed, a query runs between two transactions that are committed together. */
-const KEPT_SEEDS = [1265062];
+/**
+ * In the first seed, a query runs between two transactions that are committed together. In the
+ * second, a client's liveness check is due within a rounding error.
+ */
+const KEPT_SEEDS = [1265062, 1317577];
 
 describe("live SQL queries in a simulated cluster", () => {
   for (const seed of [...seedsOf(LIVE_SQL_SEEDS), ...KEPT_SEEDS]) {
