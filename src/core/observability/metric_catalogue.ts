@@ -480,7 +480,7 @@ export const metricCatalogue: readonly Metric[] = [
   }),
   gauge("raft_snapshot_bytes", {
     help: "The size of the newest snapshot",
-    alert: "it reaches a third of the memory or of the disk",
+    alert: "it reaches a third of the disk",
     value: ({ snapshotBytes }) => snapshotBytes,
   }),
   raftCounter("raft_snapshots_taken_total", {
@@ -523,7 +523,7 @@ export const metricCatalogue: readonly Metric[] = [
   }),
   gauge("raft_store_bytes", {
     help: "Current size of the key-value store, excluding its history",
-    alert: "near the quota, or a third of the memory",
+    alert: "near the quota, or half of the memory",
     value: ({ quota }) => quota && quota.usedBytes,
   }),
   gauge("raft_store_quota_bytes", {
