@@ -523,7 +523,7 @@ export const metricCatalogue: readonly Metric[] = [
   }),
   gauge("raft_store_bytes", {
     help: "Current size of the key-value store, excluding its history",
-    alert: "near the quota, or half of the memory",
+    alert: "it nears the quota",
     value: ({ quota }) => quota && quota.usedBytes,
   }),
   gauge("raft_store_quota_bytes", {

@@ -288,7 +288,7 @@ export class Committer {
 
   /** Waits for a snapshot if none would fit after the change. */
   async #makeSpace(changePages: number, target: WalPosition): Promise<void> {
-    const { clock, diskSpace } = this.#parts.host;
+    const { diskSpace } = this.#parts.host;
     const counts = {
       before: this.#files.state.pageCount,
       after: await this.#wal.pageCountAt(target),
@@ -297,19 +297,29 @@ export class Committer {
     if (bytes === 0) return;
     if (this.#parts.machine.stagedBytes > 0) await this.#discardIncompleteChange();
     await diskSpace?.prepareChange(bytes);
-    while (diskSpace?.isFreeingSpace()) {
-      if (this.#isStopped) throw new SupersededError();
-      await sleep(clock, RETRY_MS);
-    }
+    await this.#waitWhile(() => diskSpace?.isFreeingSpace());
   }
 
   /**
    * Proposes an empty first part, which frees the pages of an earlier change that has not completed.
    * With those pages, no snapshot may fit, and each retry of that change would lengthen the log.
    */
-  #discardIncompleteChange(): Promise<void> {
-    const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
-    return this.#propose(this.#encoder.finish({ ...change, part: 0, pageCount: 0 }));
+  async #discardIncompleteChange(): Promise<void> {
+    const { clock, diskSpace, random } = this.#parts.host;
+    // The log may reject the part until a running snapshot has ended.
+    await this.#waitWhile(() => diskSpace?.isFreeingSpace());
+    const change = { version: this.#committedVersion, changeId: random.uint32() };
+    await this.#propose(this.#encoder.finish({ ...change, part: 0, pageCount: 0 }));
+    // A restriction that those pages have caused lasts until the nodes have measured their disks.
+    const endMs = clock.nowMs() + MEASUREMENT_WAIT_MS;
+    await this.#waitWhile(() => diskSpace?.isRestricted() && clock.nowMs() < endMs);
+  }
+
+  async #waitWhile(condition: () => boolean | undefined): Promise<void> {
+    while (condition()) {
+      if (this.#isStopped) throw new SupersededError();
+      await sleep(this.#parts.host.clock, RETRY_MS);
+    }
   }
 
   /** The reads that followers have answered themselves would fill the queue during a large change. */
