@@ -224,6 +224,17 @@ export class LineWorld extends ClusterWorld {
     return this.settle(ended);
   }
 
+  /** Like `outcome`, for a command that also needs real time, such as for compression. */
+  async outcomeInSteps({ ended }: RunningLine): Promise<RanLine> {
+    let ran: RanLine | undefined;
+    void ended.then((outcome) => ran = outcome);
+    while (ran === undefined) {
+      await this.pass(50);
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+    return ran;
+  }
+
   run(line: string | readonly string[]): Promise<RanLine> {
     return this.outcome(this.start(line));
   }

@@ -44,7 +44,10 @@ class PublishedCluster {
       world.network.resolve(machine.name, `port-${id}`, `node-${id}`);
     }
     const endpoints = ids.map((id) => `port-${id}:7238`).join(",");
-    return this.world.outcome(this.world.start(`${line} -e ${endpoints}`, machine));
+    const running = this.world.start(`${line} -e ${endpoints}`, machine);
+    return line.startsWith("incident")
+      ? this.world.outcomeInSteps(running)
+      : this.world.outcome(running);
   }
 }
 

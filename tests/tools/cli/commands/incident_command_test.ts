@@ -30,20 +30,12 @@ class RecordedWorld extends NodeLines {
     return this.machineOf(id).disk.content(`raft-data/${id}/black_box`);
   }
 
-  /**
-   * Saves an incident to standard output. Compression takes real time, so simulated time must
-   * advance in small steps.
-   */
+  /** Saves an incident to standard output. */
   async save(flags = "", files: Files = {}): Promise<RanLine & { readonly file: Uint8Array }> {
-    const { host, ended } = this.start(`incident save - ${flags}`.trim());
+    const running = this.start(`incident save - ${flags}`.trim());
+    const { host } = running;
     for (const [path, bytes] of Object.entries(files)) host.files.contents.set(path, bytes);
-    let ran: RanLine | undefined;
-    void ended.then((outcome) => ran = outcome);
-    while (ran === undefined) {
-      await this.pass(50);
-      await new Promise((resolve) => setTimeout(resolve, 0));
-    }
-    return { ...ran, file: host.standardOutput.chunks[0]! };
+    return { ...await this.outcomeInSteps(running), file: host.standardOutput.chunks[0]! };
   }
 }
 
