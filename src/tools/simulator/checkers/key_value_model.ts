@@ -76,7 +76,8 @@ export const keyValueModel: SequentialModel<KeyValueState, KeyValueInput, KeyVal
   step: applyCall,
   fingerprint: ({ value, revision, revisionFloor }) =>
     `${revision ?? "?"} ${revisionFloor} ${value === null ? "" : `=${value}`}`,
-  isReadOnly: ({ input, output }) => input.kind === "get" || output?.kind === "refused",
+  isReadOnly: ({ input, output }) =>
+    input.kind === "get" || output?.kind === "refused" || output?.kind === "absent",
   rankOf,
   describe: ({ input, output }) => `${describeInput(input)} → ${describeOutput(output)}`,
   describeState: ({ value, revision, revisionFloor }) => {

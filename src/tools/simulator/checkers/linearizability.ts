@@ -459,6 +459,11 @@ class LinearizationSearch<State, Input, Output> {
    * outcome are tried first.
    */
   #lastTriedCall = HEAD;
+  /**
+   * Reads are tried before writes. Otherwise a write could be placed too early, and the search would
+   * try every subset of the unknown outcomes to explain the read.
+   */
+  #isTryingReads = true;
   /** The next index in `#unknownOutcomeOperations` to try, or -1 while operations with a known outcome are tried. */
   #nextUnknownIndex = -1;
   /**
@@ -512,7 +517,7 @@ class LinearizationSearch<State, Input, Output> {
       const next = this.#model.step(this.#state, this.#operationAt(operation));
       if (next === null || this.#isRedundant(operation, next)) continue;
       const fingerprint = this.#model.fingerprint(next);
-      const isForced = this.#model.isReadOnly(this.#operationAt(operation)) &&
+      const isForced = this.#isRead(operation) &&
         fingerprint === this.#model.fingerprint(this.#state);
       if (this.#triedSets.add(operation, fingerprint)) {
         this.#linearizeOperation(operation, next, isForced);
@@ -524,16 +529,25 @@ class LinearizationSearch<State, Input, Output> {
     return this.#operations[operation] as Operation<Input, Output>;
   }
 
+  #isRead(operation: number): boolean {
+    return this.#model.isReadOnly(this.#operationAt(operation));
+  }
+
   #nextCandidate(): number | null {
-    if (this.#nextUnknownIndex < 0) {
+    while (this.#nextUnknownIndex < 0) {
       const event = this.#remainingEvents.next(this.#lastTriedCall);
+      assert(event !== NONE, "a remaining operation has no return event");
+      const operation = operationOfEvent(event);
       if (!isReturn(event)) {
         this.#lastTriedCall = event;
-        return operationOfEvent(event);
+        if (this.#isRead(operation) === this.#isTryingReads) return operation;
+      } else if (this.#isTryingReads) {
+        this.#isTryingReads = false;
+        this.#lastTriedCall = HEAD;
+      } else {
+        this.#nextUnknownIndex = 0;
+        this.#earliestReturnOrder = this.#operationAt(operation).returnOrder;
       }
-      assert(event !== NONE, "a remaining operation has no return event");
-      this.#nextUnknownIndex = 0;
-      this.#earliestReturnOrder = this.#operationAt(operationOfEvent(event)).returnOrder;
     }
     while (this.#nextUnknownIndex < this.#unknownOutcomeOperations.length) {
       const operation = this.#unknownOutcomeOperations[this.#nextUnknownIndex] as number;
@@ -574,6 +588,7 @@ class LinearizationSearch<State, Input, Output> {
     }
     this.#state = next;
     this.#lastTriedCall = HEAD;
+    this.#isTryingReads = true;
     this.#nextUnknownIndex = -1;
     if (this.#stack.length <= this.#longestOrder.length) return;
     // Replace only the suffix that differs. Copying the whole order for each operation would make
@@ -613,6 +628,7 @@ class LinearizationSearch<State, Input, Output> {
     this.#remainingEvents.restore(returnEventId(operation));
     this.#remainingEvents.restore(callEventId(operation));
     this.#lastTriedCall = callEventId(operation);
+    this.#isTryingReads = this.#isRead(operation);
     this.#remainingKnownCount++;
   }
 }

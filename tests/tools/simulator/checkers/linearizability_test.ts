@@ -201,6 +201,25 @@ test("linearizability uses revisions to order many concurrent writes", () => {
   assert.deepEqual(checkLinearizability({ model, operations, stepsMax: 10_000 }).undecidedKeys, []);
 });
 
+test("linearizability orders a response without a revision before a concurrent write", () => {
+  const unknown = Array.from(
+    { length: 40 },
+    (_, slot) => [slot, null, { kind: "increment", by: 2 ** slot }, null] as const,
+  );
+  // If the put came first, only the unknown delete could explain that the key is absent.
+  const unknownDelete = [40, null, { kind: "delete" }, null] as const;
+  for (const input of [get, { kind: "delete" }] as const) {
+    const known = [
+      [100, 103, put("1"), written(1)],
+      [101, 102, input, { kind: "absent" }],
+      [104, 105, get, found("1", 1)],
+    ] as const;
+    const operations = historyOf([...unknown, unknownDelete, ...known]);
+    const report = checkLinearizability({ model, operations, stepsMax: 10_000 });
+    assert.deepEqual(report.undecidedKeys, []);
+  }
+});
+
 test("history omits operations that were not applied, and keeps those with an unknown outcome", () => {
   let nowMs = 0;
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
