@@ -78,6 +78,10 @@ describe("simulate", () => {
     assert.equal((await replayable({ seed: 657619 })).undecidedKeys, 0);
   });
 
+  it("upgrades a node that is too old for its data, even if its disk has a flipped bit", async () => {
+    assert.equal((await replayable({ seed: 9895472 })).refusingNodes, 0);
+  });
+
   it("rejects a witness that would have no vote", async () => {
     const options = { seed: 1, durationMs: 0, witness: true, nodeCount: 4 };
     await assert.rejects(simulate(options), /witness with 4 nodes: use 3, 5/);

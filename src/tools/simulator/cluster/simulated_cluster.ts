@@ -706,7 +706,8 @@ export class SimulatedCluster {
         `${error.message}`;
       this.defects.push(new PropertyViolation("Recovery", message));
     }
-    node.lastError = error;
+    // The upgrade resolves this error, so it must not count as the result of a corruption.
+    node.lastError = isTooOld ? null : error;
     node.removed = error instanceof RemovalRecordedError;
     this.crash(node, "kill");
     this.startAfter(node, RESTART_PAUSE_MS);
