@@ -104,7 +104,7 @@ export class ArchiveLosses {
       // A witness (a voter without data) has no backup settings.
       if (backups !== undefined) machine.command = { ...command, backups: { ...backups, everyMs } };
     }
-    const backup = this.#lastVerifiedBackup();
+    const backup = this.#lastUsableBackup();
     const chunks = this.#intactChunksAfter(backup);
     if (chunks.length > 0 && prng.chance(DAMAGED_CHUNK_CHANCE)) this.#damage(prng.pick(chunks));
     const end = this.#lastRestorableIndex(backup);
@@ -132,11 +132,18 @@ export class ArchiveLosses {
     await fleet.runFor(1_000);
   }
 
-  #lastVerifiedBackup(): Backup {
+  /**
+   * A restore verifies a snapshot itself if that snapshot's cluster has no verified backup. Writes
+   * to the simulated store are atomic, so such a snapshot is always intact.
+   */
+  #lastUsableBackup(): Backup {
     const { files } = this.#site.store;
     const listing = [...files].map(([name, { length }]) => ({ name, bytes: length }));
-    const verified = backupsInListing(listing).filter(({ isVerified }) => isVerified);
-    return verified.reduce((a, b) => a.index > b.index ? a : b);
+    const backups = backupsInListing(listing);
+    const hasVerifiedBackup = (clusterId: string): boolean =>
+      backups.some((backup) => backup.isVerified && backup.clusterId === clusterId);
+    const usable = backups.filter((one) => one.isVerified || !hasVerifiedBackup(one.clusterId));
+    return usable.reduce((a, b) => a.index > b.index ? a : b);
   }
 
   /** Follows the intact chunks from the backup up to the first gap. */

@@ -5,8 +5,11 @@ import { runDisasters } from "../../../../src/tools/simulator/disasters/run_disa
 import { drain } from "../../../kit/microtask_drain.ts";
 import { DISASTER_SEEDS, seedsOf } from "../../../kit/slice.ts";
 
+/** A restored cluster is lost after its first backup was written, but before it was verified. */
+const UNVERIFIED_FIRST_BACKUP_SEED = 4948215;
+
 describe("runDisasters", () => {
-  for (const seed of seedsOf(DISASTER_SEEDS)) {
+  for (const seed of [...seedsOf(DISASTER_SEEDS), UNVERIFIED_FIRST_BACKUP_SEED]) {
     it(`keeps every invariant in seed ${seed}`, async () => {
       const { result, lines } = (await runDisasters(seed, { drain }))!;
       const replay = `replay: raft simulate ${result.replay?.join(" ")}`;
