@@ -163,9 +163,11 @@ function keyFieldsOf(message: Message): (number | string | boolean | null)[] | n
       return ["i", term, message.readId, message.readIndex];
     case "timeoutNow":
       return ["t", term];
-    case "installSnapshotResponse":
-      if (message.status !== "installed") return null;
-      return ["s", term, message.lastIncludedIndex, message.snapshotId, message.session];
+    case "installSnapshotResponse": {
+      const { status, lastIncludedIndex, snapshotId, session } = message;
+      if (status === "receiving") return null;
+      return ["s", term, status, lastIncludedIndex, snapshotId, session];
+    }
     case "installSnapshotRequest":
       return null;
   }

@@ -168,6 +168,8 @@ const KEPT_SEEDS = [
   31511,
   // Nodes restart many times after a clock was corrected.
   321152,
+  // A follower refuses snapshots.
+  33015,
 ];
 
 describe("a simulated incident", () => {
