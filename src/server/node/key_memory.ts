@@ -35,6 +35,8 @@ const FULL_BYTES = 1024 * 1024;
 const RECLAIM_MS = 20;
 /** A command needs at most about this multiple of its size until the next collection. */
 const COMMAND_COPIES = 8;
+/** A restore reads this share of the limit between two collections. */
+const RESTORE_STEP_SHARE = 1 / 64;
 
 type Deps = Dependencies<"clock" | "driver"> & {
   readonly memory: MemoryGauge;
@@ -102,6 +104,24 @@ export class KeyMemory {
     }
     const hasGrown = reading.usedBytes > this.#collectedBytes + GARBAGE_BYTES_MAX;
     if (hasGrown || clock.nowMs() >= this.#nextCollectionMs) this.#collect();
+  }
+
+  /**
+   * Passes on the chunks of a snapshot, and collects garbage between them if memory is short. A
+   * restore creates garbage so fast that it could use up the reserve during the collector's pause.
+   */
+  async *collectDuringRestore(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    const { memory } = this.#deps;
+    let uncollectedBytes = 0;
+    for await (const chunk of chunks) {
+      uncollectedBytes += chunk.length;
+      yield chunk;
+      const reading = memory.read();
+      if (reading === null || this.#spareBytes(reading) > 0) continue;
+      if (uncollectedBytes < RESTORE_STEP_SHARE * reading.limitBytes) continue;
+      memory.collectGarbage();
+      uncollectedBytes = 0;
+    }
   }
 
   /** Returns the memory for new keys. Under a small limit, the two reserves alone are too close. */

@@ -380,6 +380,9 @@ function watchMemory(deps: Deps): StatusSource {
   const collector = port.memory.largeRequests.collector = new GarbageCollector(clock, memory);
   const store = gate.store.memory;
   const keyMemory = store && new KeyMemory({ ...deps, memory, collector, store });
-  if (keyMemory !== null) gate.memoryRefusal = (command) => keyMemory.refusal(command);
+  if (keyMemory !== null) {
+    gate.memoryRefusal = (command) => keyMemory.refusal(command);
+    gate.withinMemory = (chunks) => keyMemory.collectDuringRestore(chunks);
+  }
   return new MemoryWatch({ ...deps, memory, keyMemory });
 }

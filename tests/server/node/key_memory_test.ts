@@ -124,6 +124,21 @@ describe("A leader near its memory limit", () => {
     assert.deepEqual([await put("more"), memory.garbageBytes], [true, 0]);
   });
 
+  it("collects garbage while it restores its keys and its history", async () => {
+    const { world, leader, put, fill, memory } = await MemoryWorld.open();
+    assert.equal(await fill(), 20);
+    for (let number = 0; number < 10; number += 1) assert.ok(await put(`key/${number}`));
+    await world.settle(leader.running!.raft.client.triggerSnapshot());
+    let collectionCount = 0;
+    memory.collectGarbage = () => collectionCount += 1;
+    world.cluster.crash(leader, "kill");
+    world.cluster.start(leader);
+    await world.until(() => leader.running !== null);
+    // One is due after each MiB. The 5 MiB of history are read before the 10 MiB of keys, and are
+    // restored after them.
+    assert.ok(collectionCount > 15, `${collectionCount} collections`);
+  });
+
   it("accepts keys again after the limit is raised", async () => {
     const { world, put, fill, memory } = await MemoryWorld.open();
     await fill();

@@ -431,6 +431,8 @@ export class CommandGate {
 
   /** The node sets this if it limits the memory of the store. Only `capacityError` may call it. */
   memoryRefusal: (command: Uint8Array) => RefusedError | null = () => null;
+  /** The node sets this too. The chunks of each restore pass through it. */
+  withinMemory: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array> = (chunks) => chunks;
 
   /**
    * Returns an error if the state machine has no capacity for the command. A retry of an applied
@@ -613,7 +615,7 @@ export class CommandGate {
     tables: readonly Uint8Array[],
     taken: Configuration & { readonly firstVersion: MachineVersion },
   ): Promise<void> {
-    const source = new ByteSource(concatChunks([], [...tables]));
+    const source = new ByteSource(takeChunks([...tables]));
     const sessions = await restoreSessions(source, this.#sessions.limits);
     const table = await restoreDeduplication(source, this.#deduplication.limits);
     this.activeVersion.reset(taken.firstVersion);
@@ -651,7 +653,7 @@ export class CommandGate {
     chunks: AsyncIterable<Uint8Array>,
     taken: Pick<Configuration, "format" | "machineVersion"> = { format: FORMAT_MIN },
   ): Promise<void> {
-    const source = new ByteSource(chunks);
+    const source = new ByteSource(this.withinMemory(chunks));
     try {
       this.activeVersion.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
       this.useFormat(taken.format);
@@ -685,7 +687,9 @@ export class CommandGate {
    */
   async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
-      const chunks = apart.length === 0 ? source : concatChunks(source, apart);
+      const chunks = apart.length === 0
+        ? source
+        : concatChunks(source, this.withinMemory(takeChunks(apart)));
       const restore = (from: AsyncIterable<Uint8Array>) =>
         this.#machine.restoreSnapshot(from, ...this.activeVersion.versionArgs);
       await (this.#unfinishedCalls?.trackRestore(chunks, restore) ?? restore(chunks));
@@ -755,11 +759,13 @@ export class CommandGate {
 }
 
 /** Removes each chunk from the array as it is yielded, so that its memory can be freed. */
+async function* takeChunks(chunks: Uint8Array[]): AsyncGenerator<Uint8Array, void> {
+  chunks.reverse();
+  while (chunks.length > 0) yield chunks.pop()!;
+}
+
 async function* concatChunks(
-  source: ByteSource | readonly Uint8Array[],
-  extra: Uint8Array[],
+  ...parts: AsyncIterable<Uint8Array>[]
 ): AsyncGenerator<Uint8Array, void> {
-  yield* source;
-  extra.reverse();
-  while (extra.length > 0) yield extra.pop()!;
+  for (const part of parts) yield* part;
 }
