@@ -14,9 +14,10 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
  * In the first, the leader ended a `VACUUM` several times, until its parts had filled the disks. In
  * the second, a cancelled import used the reserve as if a snapshot would have ended it. In the
  * third, a follower that other files had stopped caught up too early, and stayed overdrawn. In
- * the fourth, the pages of an ended `UPDATE` prevented a snapshot, and its retries filled the disk.
+ * the fourth, the pages of an ended `UPDATE` prevented a snapshot, and its retries filled the disk. In
+ * the fifth, a requested snapshot failed, although it fitted without the WAL.
  */
-const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967];
+const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967, 66034];
 
 /** A restarted follower filled its log while it replayed, and its state then outgrew the reserve. */
 const KEPT_KEY_SEEDS = [41040];

@@ -18,6 +18,7 @@ import {
 import type { Note } from "../../base/note_codes.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { StateChunks } from "../storage/snapshots/snapshot_store.ts";
+import { findDiskFullError } from "../storage/storage_errors.ts";
 import type { Inbox } from "./inbox.ts";
 import type { LogWriter } from "./log_writer.ts";
 import { describeMissingSpace } from "./space_messages.ts";
@@ -129,13 +130,17 @@ export class DiskSpace {
     return this.check();
   }
 
-  /** Frees scratch if a requested snapshot needs that. Returns null if there is clearly no need. */
-  prepareSnapshot(): Promise<void> | null {
-    if (!this.#isLow || this.#options.gate.store.database === null) return null;
-    return this.meter.measure().then(({ freeBytes, scratchBytes, snapshot: { bytesMin } }) => {
-      const needsScratch = freeBytes < bytesMin + SPACE_CHECK_BYTES;
-      if (needsScratch && freeBytes + scratchBytes >= bytesMin) return this.#releaseScratch();
-    });
+  /** Calls `take` for a requested snapshot, and frees scratch if the snapshot needs that. */
+  async withSpaceForSnapshot<T>(take: () => Promise<T>): Promise<T> {
+    if (this.#mayNeedScratch) await this.#releaseScratchForSnapshot();
+    try {
+      return await take();
+    } catch (error) {
+      // The database's files can grow while the request waits for a running snapshot.
+      const mayFitLater = findDiskFullError(error) !== null && this.#mayNeedScratch;
+      if (mayFitLater && await this.#releaseScratchForSnapshot()) return await take();
+      throw error;
+    }
   }
 
   /** Frees space if that lets the node receive a snapshot of this size, which it has just refused. */
@@ -199,6 +204,10 @@ export class DiskSpace {
   get #awaitsSnapshot(): boolean {
     const failureCount = this.#driver.snapshotTaker.failure?.count ?? 0;
     return this.#plan.needsSnapshot && failureCount < AWAITED_FAILURES_MAX;
+  }
+
+  get #mayNeedScratch(): boolean {
+    return this.#isLow && this.#options.gate.store.database !== null;
   }
 
   get #incomingBytes(): number {
@@ -358,6 +367,15 @@ export class DiskSpace {
     if (shrinkTargetBytes !== null || freeBytes < taker.nextBytes()) return false;
     const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return taker.freeableLogBytes >= Math.max(SPACE_CHECK_BYTES, latestBytes / 4);
+  }
+
+  /** Returns false if the next snapshot fits anyway, or would not fit even without scratch. */
+  async #releaseScratchForSnapshot(): Promise<boolean> {
+    const { freeBytes, scratchBytes, snapshot: { bytesMin } } = await this.meter.measure();
+    const needsScratch = freeBytes < bytesMin + SPACE_CHECK_BYTES;
+    if (!needsScratch || freeBytes + scratchBytes < bytesMin) return false;
+    await this.#releaseScratch();
+    return true;
   }
 
   #releaseScratch(): Promise<void> {

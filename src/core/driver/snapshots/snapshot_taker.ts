@@ -92,7 +92,7 @@ type TakerDriver = Inbox & DriverView & {
     check(): Promise<void>;
     updateReserve(): void;
     track(chunks: StateChunks, running: RunningSnapshot): StateChunks;
-    prepareSnapshot(): Promise<void> | null;
+    withSpaceForSnapshot(take: () => Promise<StoredSnapshot>): Promise<StoredSnapshot>;
   };
   recheckSnapshot(): void;
 };
@@ -296,8 +296,7 @@ export class SnapshotTaker {
       const message = "Cannot take a snapshot because no log entry has been applied yet";
       return Promise.reject(new InvalidRequestError(message));
     }
-    const preparing = this.#driver.diskSpace.prepareSnapshot();
-    return preparing === null ? this.takeAnother() : preparing.then(() => this.takeAnother());
+    return this.#driver.diskSpace.withSpaceForSnapshot(() => this.takeAnother());
   }
 
   /** Takes a snapshot even if no entry has been applied since the last one. */
