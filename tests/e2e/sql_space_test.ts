@@ -87,12 +87,15 @@ describe("the advice of a refused SQL change", () => {
       // but do not fill the disk. The update discards the pages of the last one.
       for (const importId of [1, 2, 3, 4]) await abandonImport(cluster, importId);
       await cluster.execute("UPDATE t SET body = x'00' WHERE id = 1");
-      const refusal: HranaError = await eventually({
-        what: "a refusal",
-        look: () => cluster.execute(update).then(() => null, (error) => error),
+      // Until the node's next check of its disk, an update can succeed, or find the disk full.
+      const withAdvice = (error: HranaError) => {
+        assert.equal(error.code, "SQLITE_FULL");
+        return /VACUUM/.test(error.message) || null;
+      };
+      await eventually({
+        what: "a refusal that advises VACUUM",
+        look: () => cluster.execute(update).then(() => null, withAdvice),
       });
-      assert.equal(refusal.code, "SQLITE_FULL");
-      assert.match(refusal.message, /VACUUM/);
       assert.match((await cluster.base.run(["health"])).stdout, /VACUUM[^]*writes: unavailable/);
 
       await cluster.execute("DELETE FROM t WHERE id > 3000");

@@ -185,7 +185,12 @@ export class DiskSpace {
 
   /** Passes the current reserve to the log. A log that lacks space retries if it has changed. */
   updateReserve(): void {
-    const wantedBytes = this.#plan.waivedReserveBytes ?? this.#usualReserveBytes;
+    // Even a waived reserve leaves the space for a save, which can be larger than the last one.
+    const saveBytes = 2 * (this.#options.gate.store.database?.recordBytes ?? 0);
+    const wantedBytes = Math.max(
+      this.#plan.waivedReserveBytes ?? this.#usualReserveBytes,
+      saveBytes,
+    );
     const bytes = Math.max(0, wantedBytes - this.meter.replacedBytes);
     if (bytes === this.#reserveBytes || this.#isStopped) return;
     this.#options.log.keepFree?.(this.#reserveBytes = bytes);

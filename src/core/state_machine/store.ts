@@ -63,6 +63,8 @@ export interface Store {
     readonly isReplicatingWal?: boolean;
     /** The size of a large change that is incomplete or not yet in the file. Otherwise 0. */
     readonly pendingChangeBytes?: number;
+    /** The space that the last save needed. A save must precede the release of most scratch. */
+    readonly recordBytes?: number;
     /** The latest time at which the store's own writes may have filled the disk's queue. */
     readonly bulkWriteAtMs?: number;
     /** Reads what `command` needs from a slow disk. Returns null if there is nothing to wait for. */

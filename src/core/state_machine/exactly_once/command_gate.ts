@@ -432,7 +432,8 @@ export class CommandGate {
   /** The node sets this if it limits the memory of the store. Only `capacityError` may call it. */
   memoryRefusal: (command: Uint8Array) => RefusedError | null = () => null;
   /** The node sets this too. The chunks of each restore pass through it. */
-  withinMemory: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array> = (chunks) => chunks;
+  withinMemory: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array> = (chunks) =>
+    chunks;
 
   /**
    * Returns an error if the state machine has no capacity for the command. A retry of an applied

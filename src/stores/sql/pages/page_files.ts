@@ -20,6 +20,7 @@ import { removeTree } from "../../../core/storage/directory/machine_directory.ts
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
 import {
   type FailedSyncError,
+  findDiskFullError,
   isDiskFull,
   NoSpaceError,
 } from "../../../core/storage/storage_errors.ts";
@@ -72,6 +73,8 @@ export class PageFiles {
   onFailedSync: () => void = () => {};
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
   recordBytes = 0;
+  /** True if the last save has failed for lack of space. */
+  isTooFullToSave = false;
   readonly #databaseFile: File;
   readonly #reader: PageReader;
   readonly #loader: PageLoader;
@@ -80,6 +83,8 @@ export class PageFiles {
   readonly #snapshotStates = new Set<PageState>();
   /** The states that the record may describe after a crash. */
   #recoverableStates: PageState[] = [];
+  /** True if a failed save may have replaced the record, whose slots the journal does not know. */
+  #mayHaveReplacedRecord = false;
   #flushingState: PageState | null = null;
   /** True if the leader has proposed a change during the current flush. */
   #hasProposedDuringFlush = false;
@@ -261,7 +266,20 @@ export class PageFiles {
     this.syncs.throwIfDamaged();
     this.#assertions.assert(!this.#isSaving, "two saves run at the same time");
     this.#isSaving = true;
-    await this.#replaceRecord(mark).finally(() => this.#isSaving = false);
+    try {
+      await this.#replaceRecord(mark);
+    } catch (error) {
+      this.isTooFullToSave = findDiskFullError(error) !== null;
+      // The journal itself may have taken the space that the next attempt needs.
+      if (
+        this.isTooFullToSave && !this.#mayHaveReplacedRecord && this.syncs.journal.failure === null
+      ) {
+        await this.journal.shrinkWithoutSave(this.#pagesInUse());
+      }
+      throw error;
+    } finally {
+      this.#isSaving = false;
+    }
   }
 
   async #replaceRecord(mark: Uint8Array): Promise<void> {
@@ -281,10 +299,14 @@ export class PageFiles {
     try {
       await replaceFile(files, dataPath, { name: RECORD, bytes });
     } catch (error) {
-      if (!(error instanceof NoSpaceError)) this.#recoverableStates.push(state);
+      if (error instanceof NoSpaceError) throw error;
+      this.#recoverableStates.push(state);
+      this.#mayHaveReplacedRecord = true;
       throw error;
     }
     this.#recoverableStates = [state];
+    this.#mayHaveReplacedRecord = false;
+    this.isTooFullToSave = false;
     await this.journal.keepOnly(this.#pagesInUse());
   }
 

@@ -38,6 +38,8 @@ export class PageJournal {
   readonly #slots: (JournalPage | null)[];
   /** In descending order. The lowest slot is used first, so that the file can shrink. */
   #freeSlots: number[] = [];
+  /** 1 for each slot that `keepOnly` has kept. The saved record lists no other slot. */
+  #savedSlots: Uint8Array = new Uint8Array(0);
   #isShrinking = false;
 
   constructor(syncedFile: SyncedFile, fileBytes: number, assertions: PageAssertions) {
@@ -152,12 +154,36 @@ export class PageJournal {
 
   /** Frees the slots of all other pages. Do not call `write` until the promise has settled. */
   async keepOnly(pages: JournalPages): Promise<void> {
+    const isUsed = this.#slotsOf(pages);
+    this.#savedSlots = isUsed.subarray(0, isUsed.lastIndexOf(1) + 1);
+    if (this.#freeOtherSlots(isUsed) > 0) await this.#truncate();
+  }
+
+  /**
+   * Like `keepOnly` and `compact`, but it also keeps the slots of the last `keepOnly`. It therefore
+   * needs no save, for which a full disk has no space.
+   */
+  async shrinkWithoutSave(pages: JournalPages): Promise<void> {
+    this.#freeOtherSlots(this.#slotsOf(pages, this.#savedSlots));
+    this.compact();
+    this.#freeOtherSlots(this.#slotsOf(pages, this.#savedSlots));
+    await this.#truncate();
+  }
+
+  /** Returns 1 for each slot that has one of the pages, or that is 1 in `others`. */
+  #slotsOf(pages: JournalPages, others: ArrayLike<number> = []): Uint8Array {
     const isUsed = new Uint8Array(this.#slots.length);
+    isUsed.set(others);
     pages.forEach((page) => {
       if (typeof page.content !== "number") return;
       this.assertInFile(page);
       isUsed[page.content] = 1;
     });
+    return isUsed;
+  }
+
+  /** Returns the number of slots by which the file can shrink. */
+  #freeOtherSlots(isUsed: Uint8Array): number {
     const slotCount = Math.min(isUsed.length, Math.max(this.#slotsMin, isUsed.lastIndexOf(1) + 1));
     this.#slots.length = slotCount;
     this.#freeSlots = [];
@@ -166,10 +192,13 @@ export class PageJournal {
       this.#slots[slot] = null;
       this.#freeSlots.push(slot);
     }
-    if (slotCount === isUsed.length) return;
+    return isUsed.length - slotCount;
+  }
+
+  async #truncate(): Promise<void> {
     this.#isShrinking = true;
     try {
-      await truncateInSteps(this.file, slotCount * PAGE_BYTES);
+      await truncateInSteps(this.file, this.fileBytes);
     } finally {
       this.#isShrinking = false;
     }

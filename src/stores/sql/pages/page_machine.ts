@@ -272,7 +272,8 @@ export class PageMachine implements PersistentStateMachine {
   async releaseScratch(): Promise<void> {
     const { files } = this;
     const { journal, context } = files;
-    const hasWal = await files.walBytes() >= SCRATCH_BYTES_MIN;
+    // Even a small WAL can take the space of the save, without which the journal stays large.
+    const hasWal = await files.walBytes() >= (files.isTooFullToSave ? 1 : SCRATCH_BYTES_MIN);
     journal.isReleasing = true;
     try {
       // Without a WAL, SQLite holds back no pages, and its requests can continue.

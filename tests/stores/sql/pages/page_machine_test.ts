@@ -4,6 +4,7 @@ import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
+import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { PartEncoder, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
@@ -263,6 +264,21 @@ describe("PageMachine", () => {
     assert.equal(host.host.disk.content("data/database")!.length, 1_100 * 4096);
   });
 
+  it("saves again after discarded changes have filled the disk", async () => {
+    const { host, machine } = await opened();
+    const { disk } = host.host;
+    const { journal } = machine.files;
+    await host.run(host.save());
+    const numbers = Array.from({ length: 256 }, (_, at) => at + 2);
+    for (const changeId of [1, 2, 3]) write(machine, numbers, changeId, { changeId });
+    const fullBytes = journal.fileBytes;
+    disk.faults.capacityBytes = disk.usedBytes;
+    journal.slotsKept = 0;
+    await assert.rejects(host.run(host.save()));
+    await host.run(host.save());
+    assert.ok(journal.fileBytes < fullBytes / 2, `${journal.fileBytes} of ${fullBytes} bytes`);
+  });
+
   it("has the node test its disk after a flush has exceeded a quota", async () => {
     const { host, machine } = await opened();
     host.host.disk.faults.onCall = ({ kind, path }) =>
@@ -324,7 +340,16 @@ describe("PageMachine", () => {
         const pageCount = prng.chance(0.3) ? 0 : prng.range(5, 12);
         write(machine, [prng.range(1, 5), prng.range(6, 12)], step % 256, { part, pageCount });
         digests[++host.mark] = digestOf(machine);
-        if (prng.chance(0.4)) void (prng.chance(0.5) ? flush(machine) : host.save());
+        // A save that finds no space shrinks the journal beside the previous record.
+        const isFull = step % 50 >= 30;
+        host.host.disk.faults.onCall = ({ kind, path }) =>
+          isFull && kind === "write" && path === "data/record.new"
+            ? new FileError("ENOSPC", path, "full")
+            : "ok";
+        if (prng.chance(0.4)) {
+          (prng.chance(0.5) ? flush(machine) : host.save())
+            .catch((error) => assert.ok(error instanceof NoSpaceError, error));
+        }
         await host.advance(prng.range(0, 12));
         if (!prng.chance(0.15)) continue;
         host.host.crash(prng.pick(["kill", "power_loss"]));
