@@ -35,8 +35,11 @@ const FULL_BYTES = 1024 * 1024;
 const RECLAIM_MS = 20;
 /** A command needs at most about this multiple of its size until the next collection. */
 const COMMAND_COPIES = 8;
-/** A restore reads this share of the limit between two collections. */
-const RESTORE_STEP_SHARE = 1 / 64;
+/**
+ * A restore reads the memory limit divided by this between two collections. Keys fit into the memory,
+ * so only the pages of a SQL database can reach this count.
+ */
+const RESTORE_COLLECTIONS_MAX = 64;
 
 type Deps = Dependencies<"clock" | "driver"> & {
   readonly memory: MemoryGauge;
@@ -113,13 +116,15 @@ export class KeyMemory {
   async *collectDuringRestore(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
     const { memory } = this.#deps;
     let uncollectedBytes = 0;
+    let collectionCount = 0;
     for await (const chunk of chunks) {
       uncollectedBytes += chunk.length;
       yield chunk;
-      const reading = memory.read();
+      const reading = collectionCount < RESTORE_COLLECTIONS_MAX ? memory.read() : null;
       if (reading === null || this.#spareBytes(reading) > 0) continue;
-      if (uncollectedBytes < RESTORE_STEP_SHARE * reading.limitBytes) continue;
+      if (uncollectedBytes < reading.limitBytes / RESTORE_COLLECTIONS_MAX) continue;
       memory.collectGarbage();
+      collectionCount += 1;
       uncollectedBytes = 0;
     }
   }
