@@ -29,6 +29,9 @@ import type { SpaceProbe } from "./space_probe.ts";
 /** No entry starts a check on a full disk, in a paused import, or after a flush. */
 const RECHECK_MS = 500;
 
+/** A disk with less free space counts as full anyway, so this reserve cannot prevent a deletion. */
+const SAVE_RESERVE_BYTES_MAX = STATE_FREE_BYTES_MIN / 2;
+
 /** After this many failed snapshots in a row, writes no longer wait for the next attempt. */
 const AWAITED_FAILURES_MAX = 2;
 
@@ -186,7 +189,8 @@ export class DiskSpace {
   /** Passes the current reserve to the log. A log that lacks space retries if it has changed. */
   updateReserve(): void {
     // Even a waived reserve leaves the space for a save, which can be larger than the last one.
-    const saveBytes = 2 * (this.#options.gate.store.database?.recordBytes ?? 0);
+    const recordBytes = this.#options.gate.store.database?.recordBytes ?? 0;
+    const saveBytes = Math.min(2 * recordBytes, SAVE_RESERVE_BYTES_MAX);
     const wantedBytes = Math.max(
       this.#plan.waivedReserveBytes ?? this.#usualReserveBytes,
       saveBytes,

@@ -169,7 +169,9 @@ export class PageFiles {
     // After a crash of the process, the record may be visible but not durable.
     await files.syncDirectory(dataPath);
     if (await files.size(`${dataPath}/${RECORD}`) === null) return null;
-    const { state, mark } = decodeRecord(await readBytes(files, `${dataPath}/${RECORD}`));
+    const bytes = await readBytes(files, `${dataPath}/${RECORD}`);
+    const { state, mark } = decodeRecord(bytes);
+    this.recordBytes = bytes.length;
     this.state = state;
     this.flushLag.changed(state.version, state.dirtyPages.size);
     this.#recoverableStates = [copyState(state)];
@@ -274,7 +276,7 @@ export class PageFiles {
       if (
         this.isTooFullToSave && !this.#mayHaveReplacedRecord && this.syncs.journal.failure === null
       ) {
-        await this.journal.shrinkWithoutSave(this.#pagesInUse());
+        await this.journal.shrinkWithoutSave(() => this.#pagesInUse());
       }
       throw error;
     } finally {

@@ -163,10 +163,12 @@ export class PageJournal {
    * Like `keepOnly` and `compact`, but it also keeps the slots of the last `keepOnly`. It therefore
    * needs no save, for which a full disk has no space.
    */
-  async shrinkWithoutSave(pages: JournalPages): Promise<void> {
-    this.#freeOtherSlots(this.#slotsOf(pages, this.#savedSlots));
+  async shrinkWithoutSave(pagesInUse: () => JournalPages): Promise<void> {
+    this.#freeOtherSlots(this.#slotsOf(pagesInUse(), this.#savedSlots));
+    // On a copy-on-write file system, even the compaction needs free space.
+    await this.#truncate();
     this.compact();
-    this.#freeOtherSlots(this.#slotsOf(pages, this.#savedSlots));
+    this.#freeOtherSlots(this.#slotsOf(pagesInUse(), this.#savedSlots));
     await this.#truncate();
   }
 
