@@ -11,6 +11,7 @@ import { DeniedError } from "../../../base/errors.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
 import { denialAdviceFor } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { inheritedVariables } from "../line/cluster_selection.ts";
 import { onStopSignals } from "../terminal.ts";
 import { type GuardedChildOptions, startGuardedChild } from "./guarded_child.ts";
 
@@ -54,15 +55,17 @@ function leaseLostError({ resourceLabel, lease }: HeldResource, exit: ExitCode):
  * @throws {CommandFailure} If the lease was lost. The command has then been stopped.
  */
 export async function runWithLease(
-  { host, info, isInShell }: CommandContext,
+  context: CommandContext,
   held: HeldResource,
   program: Program,
 ): Promise<CommandResult> {
+  const { host, info, isInShell } = context;
   if (isInShell) throw new UsageError("Cannot run an external command inside raft shell");
   const { resourceLabel, lease } = held;
   const { lost } = lease;
   const child = startGuardedChild(host, {
-    ...program,
+    command: program.command,
+    environment: { ...inheritedVariables(context), ...program.environment },
     lease,
     resourceLabel,
     onUnstoppable: (who) =>

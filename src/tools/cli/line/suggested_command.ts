@@ -7,10 +7,7 @@
  */
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
-
-/** The flags that select the cluster, and those among them whose values are paths. */
-const CONNECTION_FLAG = /^(?:endpoints|cluster|tls-.*)$/;
-const PATH = /^tls-/;
+import { clusterSelection } from "./cluster_selection.ts";
 
 const DASH = 0x2d;
 
@@ -30,14 +27,12 @@ export function flagWithValue(flag: string, value: string | Uint8Array): string 
  * quoted, and moved after `--` if any starts with a dash.
  */
 export function commandHint(
-  { resolvedGlobals, host }: CommandContext,
+  context: CommandContext,
   words: readonly (string | Uint8Array)[],
   { endpoints }: { readonly endpoints?: readonly string[] } = {},
 ): string {
   const flags = new Map<string, string>();
-  for (const { field: { flag }, raw, source } of resolvedGlobals) {
-    if (!CONNECTION_FLAG.test(flag) || source === "default" || typeof raw !== "string") continue;
-    const value = PATH.test(flag) ? host.files.absolutePath(raw) : raw;
+  for (const { field: { flag }, value } of clusterSelection(context)) {
     flags.set(flag === "endpoints" ? "-e" : `--${flag}`, value);
   }
   if (endpoints !== undefined) flags.set("-e", endpoints.join(","));

@@ -38,6 +38,8 @@ export interface ChangeRunnerOptions {
   readonly host: HostProcess;
   readonly clock: Clock;
   readonly command: readonly string[];
+  /** Variables for every run, in addition to those that describe the change. */
+  readonly variables: Readonly<Record<string, string>>;
   readonly mode: ExecMode;
   readonly withPrevious: boolean;
   /** Called after each run, unless the runner stopped that run. */
@@ -93,14 +95,19 @@ export class ChangeRunner implements ChangeHandler {
   }
 
   async #runPendingChanges(): Promise<void> {
-    const { host, command, withPrevious, ended } = this.#options;
+    const { host, command, variables, withPrevious, ended } = this.#options;
     for (
       let change = this.#pendingChange;
       change !== null && !this.isOver;
       change = this.#pendingChange
     ) {
       this.#pendingChange = null;
-      this.#child = startChild(host, { command, ...childInputForChange(change, withPrevious) });
+      const { environment, input } = childInputForChange(change, withPrevious);
+      this.#child = startChild(host, {
+        command,
+        environment: { ...variables, ...environment },
+        input,
+      });
       const exit = await this.#child.ended;
       this.#child = null;
       if (!this.#isStopping) ended(this.#lastExitCode = exit);

@@ -27,6 +27,7 @@ import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_co
 import { prefixHint, readOptions } from "../../key_value_requests.ts";
 import { flagWithValue } from "../../line/suggested_command.ts";
 import { onTimeout } from "../../output/repeated_view.ts";
+import { inheritedVariables } from "../../line/cluster_selection.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import { ChangeCollector, type ChangeHandler, ChangePrinter } from "./change_printer.ts";
 import { ChangeRunner, EXEC_MODES, isUnrunnable } from "./change_runner.ts";
@@ -225,7 +226,8 @@ async function createChangeHandler(
     const ended = (exit: number): void => {
       if (exit !== 0 && !isUnrunnable(exit)) context.warn(`${command[0]} exited with code ${exit}`);
     };
-    return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
+    const variables = inheritedVariables(context);
+    return new ChangeRunner({ host, clock, command, variables, mode, withPrevious, ended });
   }
   // If `raft shell` reads its commands from a script, it prints one JSON document per command.
   const isCollected = isInShell && isJson && !host.standardInput.isTerminal;

@@ -42,7 +42,15 @@ async function run(mode: ExecMode) {
   const exits: number[] = [];
   const ended = (exit: number): void => void exits.push(exit);
   const command = ["program"];
-  const runner = new ChangeRunner({ host, clock, command, mode, withPrevious: false, ended });
+  const runner = new ChangeRunner({
+    host,
+    clock,
+    command,
+    variables: {},
+    mode,
+    withPrevious: false,
+    ended,
+  });
   const given = (async () => {
     for (const line of ["1 put a x", "2 put b x", "3 delete c"]) {
       await runner.handle(changeOf(line));
