@@ -134,7 +134,7 @@ function testRelease(release: string): void {
   }
 }
 
-for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"]) {
+for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
   describe(`the stored data of release ${release}`, () => testRelease(release));
 }
 
@@ -192,7 +192,7 @@ function testArchive(release: string): void {
   });
 }
 
-for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"]) {
+for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
   describe(`the archive of release ${release}`, () => testArchive(release));
 }
 
@@ -217,6 +217,6 @@ function testEncryptedBackups(release: string): void {
   });
 }
 
-for (const release of ["0.8.0", "0.9.0", "0.10.0"]) {
+for (const release of ["0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
   describe(`the encrypted backups of release ${release}`, () => testEncryptedBackups(release));
 }
