@@ -46,6 +46,7 @@ const values = readOptions(import.meta.url, {
 
 const COMMAND = [
   ...["start", "--cluster", "fleet", "--find", NAME, "--voters", `${VOTERS}`, "--self-repair"],
+  "--insecure",
   ...["--replace-after", `${readDuration(values, "replace-after")}ms`, "--log-format", "text"],
 ];
 

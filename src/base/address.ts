@@ -29,7 +29,7 @@ export function splitAddress(address: Address): HostAndPort | null {
   const parts = splitAtPort(address);
   if (parts === null) return null;
   const { host, port, isBracketed } = parts;
-  const isHost = (isBracketed ? /^[0-9A-Fa-f:.%]+$/ : /^[^\s:[\]]+$/).test(host);
+  const isHost = (isBracketed ? /^[0-9A-Fa-f:.]+(?:%[\w.-]+)?$/ : /^[^\s:[\]]+$/).test(host);
   return isHost && port >= 1 && port <= PORT_MAX ? { host, port } : null;
 }
 
@@ -53,8 +53,15 @@ export function isLocalhost(host: string): boolean {
   return /^localhost\.?$/i.test(host);
 }
 
+const IPV4_LOOPBACK = /^(?:::ffff:)?127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/i;
+const IPV6_LOOPBACK = /^(?:0*:){2,7}0*1$/;
+
+/**
+ * True for a loopback IP address and for `localhost`. Any other name, even `127.example`, can
+ * resolve to a network address.
+ */
 export function isLoopbackHost(host: string): boolean {
-  return isLocalhost(host) || host === "::1" || /^(?:::ffff:)?127\./i.test(host);
+  return isLocalhost(host) || IPV4_LOOPBACK.test(host) || IPV6_LOOPBACK.test(host);
 }
 
 /** Like `isLoopbackHost`, but also true for aliases such as `ip6-localhost`. */

@@ -33,6 +33,10 @@ export const NOTE_CODES = [
   "keys_full",
   /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",
+  /** The node has credentials, but also accepts nodes and clients that have none. */
+  "tls_optional",
+  /** The node requires credentials, but still has the option that lets it start without them. */
+  "insecure_left_over",
   /** The node has reached its connection limit, and accepts only nodes and operators. */
   "connection_limit",
   /** A new client cannot write, because it can reach the leader neither directly nor indirectly. */
@@ -122,9 +126,11 @@ export type NoteCode = typeof NOTE_CODES[number];
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "field_missing",
+  "insecure_left_over",
   "leader_preferred",
   "memory_low",
   "state_replaced",
+  "tls_optional",
   "work_unresolved",
 ];
 

@@ -66,10 +66,6 @@ export const EXPIRED_AUTHORITY_FIX: Words = cliOnlyAdvice(
 export const AUTHORITY_RENEWAL_FIX =
   'renew it, and copy it to every node and client: "raft tls ca --renew"';
 
-/** Advice for a node that would accept unauthenticated connections from other hosts. */
-export const PLAIN_FIX = "give the node certificates (--tls-dir, option tls), or allow plaintext " +
-  "if the network is trusted (--insecure, option insecure)";
-
 /** The rejection message for a peer that connects with TLS to a node without TLS. */
 export const NO_TLS = "this node does not use TLS: connect without a certificate, or give the " +
   "node one (--tls-dir, option tls)";

@@ -51,7 +51,8 @@ describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
     const { store } = await cluster.client();
     await store.put("kept", "value");
     await Promise.all(cluster.nodes.map((node) => node.kill()));
-    const anywhere = ["--listen", cluster.node(2).address.replace("127.0.0.1", "0.0.0.0")];
+    const wildcard = cluster.node(2).address.replace("127.0.0.1", "0.0.0.0");
+    const anywhere = ["--listen", wildcard, "--insecure"];
     const start = (node: TestNode) => node.startAgain(node.id === 2 ? anywhere : []);
     await Promise.all(cluster.nodes.map(start));
     await cluster.leader();

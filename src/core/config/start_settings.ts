@@ -426,12 +426,12 @@ const configurableSettings = configurable({
     defaultText: formatSize(ENTRY_BYTES_MAX),
   }),
   tlsOptional: toggle({
-    summary: "With the TLS flags: also allow unencrypted connections with nodes and clients. " +
-      "Use it while you migrate a cluster to TLS",
+    summary: "With a secret or certificates: also allow nodes and clients that have neither. " +
+      "Use it while you secure a running cluster. On a network address, it needs --insecure",
   }),
   insecure: toggle({
-    summary: "Suppress the warning about running without TLS. Use it only on a trusted private " +
-      "network",
+    summary: "Run without a secret or certificates on a network address. Anyone who can reach " +
+      "the node has full access",
   }),
   httpToken: optional(text({
     placeholder: "FILE",

@@ -95,8 +95,7 @@ export class StartupLoop {
     this.#options = options;
     this.#formingClusterId = formingClusterId;
     this.#address = named?.address ?? null;
-    // `insecure` suppresses the warning about a port without TLS, which the node logs later.
-    this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
+    this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID });
     this.#probes = new StartupProbes(options);
     this.#backupListing = backups === undefined ? null : new StartupListing(options, backups);
     this.#waitReporter = new WaitReporter(options, "Waiting to join or create a cluster");

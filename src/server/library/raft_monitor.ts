@@ -14,6 +14,8 @@ import type { Address } from "../../base/types.ts";
 import { knownOptions } from "../../client/known_options.ts";
 import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
+import { isOnNetwork } from "../node/options/open_ports.ts";
+import { PLAIN_TOKEN_FIX } from "../pages/page_advice.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import type * as httpPages from "../pages/http_pages.ts";
 
@@ -45,7 +47,7 @@ export interface RaftMonitorOptions {
    * needs no token. Default: plain HTTP.
    */
   readonly tls?: TlsSource | undefined;
-  /** If true, no warning is logged if the token can travel unencrypted. */
+  /** Allows `token` without `tls` if `listen` is not a loopback address. Default: false. */
   readonly insecure?: boolean | undefined;
   /** Receives the log messages of the HTTP server. Default: nothing is logged. */
   readonly logger?: Logger | undefined;
@@ -119,6 +121,12 @@ export class RaftMonitor {
     checkMonitorOptions(options);
     const { listen, basePath = "", token, tls, insecure = false, logger = silentLogger } = options;
     const runtime = await (options.runtime ?? detectRuntime());
+    if (exposesToken(runtime, options) && insecure !== true) {
+      throw new InvalidRequestError(
+        `Cannot accept a token on ${listen} without HTTPS: others on the network could read it`,
+        { fix: PLAIN_TOKEN_FIX },
+      );
+    }
     const { network, clock, files } = runtime;
     const readToken = async (): Promise<Uint8Array> =>
       new TextEncoder().encode(typeof token === "function" ? await token() : token);
@@ -130,7 +138,6 @@ export class RaftMonitor {
       data: options.data === true,
       tokenName: options.tokenName ?? "token",
       tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger }),
-      insecure,
       network,
       clock,
       logger,
@@ -153,6 +160,12 @@ export class RaftMonitor {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** True if browsers would send the token over the network unencrypted. */
+function exposesToken(runtime: Runtime, { listen, token, tls }: RaftMonitorOptions): boolean {
+  if (listen === undefined || token === undefined || tls !== undefined) return false;
+  return isOnNetwork(runtime, splitAtPort(listen)!);
 }
 
 function checkMonitorOptions(options: RaftMonitorOptions): void {

@@ -11,6 +11,7 @@ import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Address } from "../../base/types.ts";
 import { SharedPort } from "../node/port/shared_port.ts";
 import { checkNodeOptions, resolveListen } from "../node/options/check_options.ts";
+import { checkOpenPorts } from "../node/options/open_ports.ts";
 import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
 
 /** The options of {@linkcode RaftPort.open}. They apply to all nodes on the port. */
@@ -125,7 +126,9 @@ export class RaftPort {
     const rest = { dataPath: "data", formation: { kind: "existing" } } as const;
     const { listen } = resolveListen({ ...given, ...rest });
     checkNodeOptions({ ...given, ...rest, listen });
-    const shared = new SharedPort(await (runtime ?? detectRuntime()), { ...given, listen });
+    const system = await (runtime ?? detectRuntime());
+    await checkOpenPorts(system, { ...given, listen });
+    const shared = new SharedPort(system, { ...given, listen });
     await shared.open();
     return new RaftPort(shared);
   }

@@ -23,6 +23,7 @@ import type { AutopilotOptions, DiscoverySettings } from "../autopilot/autopilot
 import { createDiscovery } from "../autopilot/discovery.ts";
 import { openLocation } from "../backup/backup_location.ts";
 import { checkNodeOptions } from "../node/options/check_options.ts";
+import { checkOpenPorts } from "../node/options/open_ports.ts";
 import { declarationOf } from "../node/options/derived_options.ts";
 import type { NodeOptions } from "../node/options/node_options.ts";
 import { Port } from "../node/port/port.ts";
@@ -76,6 +77,7 @@ export async function supervise(
     options.stateMachine,
   );
   checkNodeOptions({ ...base, ...unused });
+  await checkOpenPorts(options.runtime, base);
   checkArchiveKeys(options, unused.stateMachine);
   const absoluteNames = new Set<string>();
   const runtime = withAbsoluteDnsNames(options.runtime, absoluteNames);

@@ -8,9 +8,8 @@
  *
  * @module
  */
-import { PLAIN_TOKEN_FIX } from "./page_advice.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { isLoopback, parseAddress } from "../../core/config/address.ts";
+import { parseAddress } from "../../core/config/address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
@@ -64,8 +63,6 @@ export interface HttpPagesOptions {
   readonly tokenName: string;
   /** Without credentials, the server uses plain HTTP. */
   readonly tls?: Credentials | undefined;
-  /** True to suppress the warning that the token is sent unencrypted. */
-  readonly insecure: boolean;
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -83,14 +80,7 @@ const STOPPED = "the node has stopped";
  * @throws {NetworkError} If the server cannot listen on the address.
  */
 export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPages> {
-  const { listen, basePath, readToken, tls, insecure, network, clock, logger, usage } = options;
-  const isSecret = listen === undefined || tls !== undefined || insecure || isLoopback(listen);
-  if (readToken !== null && !isSecret) {
-    logger.warn("The HTTP access token is sent over the network unencrypted", {
-      event: "http_token_unencrypted",
-      fix: PLAIN_TOKEN_FIX,
-    });
-  }
+  const { listen, basePath, readToken, tls, network, clock, logger, usage } = options;
   // Read the TLS files here, so that a bad file fails at startup and not on the first request.
   await tls?.read();
   const guard = new PageGuard(readToken, options);

@@ -169,7 +169,7 @@ class Script {
   }
 
   async #startNode(id: number, words: string[]): Promise<void> {
-    const flags = ["--listen", nodeAddress(id), "--insecure", "--log-format", "json"];
+    const flags = ["--listen", nodeAddress(id), "--log-format", "json"];
     const running = this.#start([...words, ...flags], { id });
     this.#nodes.set(id, running);
     this.#world.endpoints = [...this.#nodes.keys()].map(nodeAddress);

@@ -17,7 +17,7 @@ export class NodeLines extends LineWorld {
   startNode(id: number, flags = ""): RunningLine {
     const machine = this.#machines.get(id) ?? this.world.addMachine(`node-${id}`);
     this.#machines.set(id, machine);
-    const line = `start --id ${id} --listen ${nodeAddress(id)} --insecure --log-level error`;
+    const line = `start --id ${id} --listen ${nodeAddress(id)} --log-level error`;
     const running = this.start(flags === "" ? line : `${line} ${flags}`, machine);
     this.endpoints = [...this.#machines.keys()].filter((one) => this.isUp(one)).map(nodeAddress);
     return running;

@@ -65,7 +65,6 @@ export class ApiPort implements Gateway {
 
   serve(host: ServingNode): void {
     const { requests, store } = host;
-    this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const sqlRoutes = sqlRoutesOf(host.options.stateMachine);
     this.#transactions = new OpenTransactions(host.clock);
     const clusterId = (): string => host.directory.identity.clusterId;

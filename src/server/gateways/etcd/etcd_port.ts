@@ -84,7 +84,6 @@ export class EtcdPort implements Gateway {
   }
 
   serve(node: ServingNode): void {
-    this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const { store } = node;
     assert(store !== null, "the etcd API was started without the key-value store");
     this.#gateway = new EtcdGateway({ ...node, store });

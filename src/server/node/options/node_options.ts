@@ -141,12 +141,14 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
   readonly tls?: TlsSource | undefined;
   /**
    * If true, a node with `tls` also accepts unencrypted connections, and connects without TLS to
-   * peers that do not use it. Use this to migrate a cluster to TLS one node at a time.
+   * peers that do not use it. Use this to migrate a cluster to TLS one node at a time. On a
+   * network address, it requires `insecure`.
    */
   readonly tlsOptional?: boolean;
   /**
-   * Declares that the network is trusted. If true, a node without `tls` logs no warning when it
-   * accepts connections from other hosts.
+   * Allows a node without `tls`, or with `tlsOptional`, to listen on an address other than loopback.
+   * Anyone who can reach that address then has full access. It has no effect on a node that
+   * requires TLS.
    */
   readonly insecure?: boolean;
   /**

@@ -17,7 +17,6 @@ import { ABSENT_CODES, type NamedListenerOptions, type OpenListener } from "./na
 export interface Ipv6ListenerOptions extends NamedListenerOptions<OpenListener> {
   readonly routes: Routes;
   readonly port: number;
-  readonly onListening: (address: Address) => void;
 }
 
 export class Ipv6Listener {
@@ -81,7 +80,7 @@ export class Ipv6Listener {
   }
 
   async #open(host: string): Promise<void> {
-    const { open, port, logger, onListening } = this.#options;
+    const { open, port, logger } = this.#options;
     const address = joinAddress({ host, port });
     try {
       this.#listeners.set(host, await open({ host, port }));
@@ -100,6 +99,5 @@ export class Ipv6Listener {
     }
     this.#failedHosts.delete(host);
     logger.info("Also listening on the advertised IPv6 address", { event: "listening", address });
-    onListening(address);
   }
 }

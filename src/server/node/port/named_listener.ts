@@ -114,7 +114,6 @@ export class NamedListener<One extends OpenListener> {
   readonly #routes = new Map<string, CachedRoute>();
   /** The addresses whose bind failure has already been logged. */
   readonly #failedHosts = new Set<string>();
-  #onExposed: (address: Address) => void = () => {};
   /** Serializes the opening and closing of listeners. */
   #updateQueue: Promise<void> = Promise.resolve();
   #timer: TimerHandle | null = null;
@@ -151,14 +150,6 @@ export class NamedListener<One extends OpenListener> {
 
   get address(): Address {
     return this.#addressOn(this.#host);
-  }
-
-  /** Calls `exposed` for every current and future listening address that is not loopback. */
-  onExposed(exposed: (address: Address) => void): void {
-    this.#onExposed = exposed;
-    for (const host of [...this.#hostListeners.keys(), ...this.#external.keys()]) {
-      if (!isLoopbackHost(host)) exposed(this.#addressOn(host));
-    }
   }
 
   /**
@@ -271,7 +262,6 @@ export class NamedListener<One extends OpenListener> {
       "Also listening on a network interface, because the host name resolves only to loopback",
       { event: "listening", ...fields },
     );
-    this.#onExposed(fields.address);
   }
 }
 

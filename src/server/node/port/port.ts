@@ -6,7 +6,7 @@
  */
 import { type HostAndPort, hostOf, joinAddress } from "../../../base/address.ts";
 import { asError } from "../../../base/errors.ts";
-import { NO_TLS, PLAIN_FIX } from "../../../base/security_advice.ts";
+import { NO_TLS } from "../../../base/security_advice.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
 import { type Logger, silentLogger } from "../../../core/observability/logger.ts";
@@ -142,7 +142,6 @@ export class Port {
       onConnection: (stream) => this.#accept(stream),
     };
     this.#listener = await this.openListener(this.#options.listen, options);
-    this.#listener.onExposed((address) => this.warnAboutPlaintext(address));
     this.connections.setOpenFileLimit(this.#listener.firstListener.openFilesMax);
     const { network, clock } = this.runtime;
     if (this.#options.listen.host !== "0.0.0.0" || network.routes === undefined) return;
@@ -152,7 +151,6 @@ export class Port {
       clock,
       logger: this.#logger,
       port: this.#listener.firstListener.port,
-      onListening: (address) => this.warnAboutPlaintext(address),
     });
   }
 
@@ -174,16 +172,6 @@ export class Port {
   async follow(nodeAddresses: NodeAddresses): Promise<void> {
     this.advertise(nodeAddresses.own);
     await this.#listener?.follow(nodeAddresses);
-  }
-
-  warnAboutPlaintext(address: Address): void {
-    const { insecure = false } = this.#options;
-    if (this.certificate !== null || insecure) return;
-    this.#logger.warn(
-      "Accepting remote connections without TLS: anyone who can reach this port can read and " +
-        "write all data",
-      { event: "tls_disabled", address, fix: PLAIN_FIX },
-    );
   }
 
   /**

@@ -15,6 +15,7 @@ import { noteFields } from "../../../core/wire/messages/status_notes.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
+import { migrationNotes } from "../options/open_ports.ts";
 import { clockNotes } from "./clock_notes.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
@@ -68,6 +69,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...driver.checks.notes,
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
+    ...migrationNotes(deps.options),
   ].map((note) => deps.keptFolders.withAdvice(note));
   const status: RaftStatus = {
     ...commonFields(deps),

@@ -11,7 +11,6 @@ import { FakeMachine } from "./fake_machine.ts";
 
 class Ipv6World extends WaitingWorld {
   readonly machine = new FakeMachine();
-  readonly exposed: string[] = [];
   readonly logged: string[] = [];
   readonly #log = (message: string): void => void this.logged.push(message);
   readonly listener = new Ipv6Listener({
@@ -20,7 +19,6 @@ class Ipv6World extends WaitingWorld {
     clock: this.world.addMachine("host").boot().clock,
     logger: { debug: () => {}, info: () => {}, warn: this.#log, error: this.#log },
     port: 7,
-    onListening: (address) => this.exposed.push(address),
   });
 
   constructor() {
@@ -41,7 +39,7 @@ describe("Ipv6Listener", () => {
   it("listens on this machine's addresses of an IPv6-only name, until it is closed", async () => {
     const world = new Ipv6World();
     assert.deepEqual(await world.resolveTo(["fd00::9", "fd00::1"]), ["[fd00::1]:7"]);
-    assert.deepEqual([world.exposed, world.logged], [["[fd00::1]:7"], []]);
+    assert.deepEqual(world.logged, []);
     await world.listener.close();
     assert.deepEqual(await world.resolveTo(["fd00::1"]), []);
   });
@@ -62,7 +60,7 @@ describe("Ipv6Listener", () => {
     const world = new Ipv6World();
     world.machine.listening.add("[fd00::1]:7");
     await world.resolveTo(["fd00::1"]);
-    assert.deepEqual([world.exposed, world.logged.length], [[], 1]);
+    assert.equal(world.logged.length, 1);
     world.machine.listening.clear();
     assert.deepEqual(await world.resolveTo(["fd00::1"]), ["[fd00::1]:7"]);
   });

@@ -11,7 +11,6 @@ import { FakeMachine } from "./fake_machine.ts";
 
 class NameWorld extends TransportWorld {
   readonly machine = new FakeMachine();
-  readonly exposed: string[] = [];
   /** Warnings and errors. */
   readonly logged: string[] = [];
   readonly #clock = this.boot(1).clock;
@@ -24,6 +23,11 @@ class NameWorld extends TransportWorld {
     return [...this.machine.listening];
   }
 
+  /** The listening addresses that other machines can reach. */
+  get exposed(): string[] {
+    return this.listening.filter((address) => !/^(?:127\.|\[::1\])/.test(address));
+  }
+
   /** Listens as the node that advertises `own`. `nodes` holds the addresses of its peers. */
   async listen(
     host: string,
@@ -34,7 +38,6 @@ class NameWorld extends TransportWorld {
     const { open, routes } = this.machine;
     const options = { open, routes, clock: this.#clock, logger };
     const listener = await NamedListener.open({ host, port }, options);
-    listener.onExposed((address) => this.exposed.push(address));
     const following = listener.follow({ own, all: () => [own, ...nodes] });
     await this.pass(ROUTE_RETRY_MS + 1);
     await following;

@@ -89,6 +89,7 @@ export async function checkCluster(
     ...names,
     checkIdentity(probes, clusterId),
     ...probes.flatMap(checkOtherCluster),
+    ...probes.flatMap(checkMigrationFlags),
     checkVersions(probes),
     ...checkMachineVersions(view, verdict),
     ...checkMachineCode(view),
@@ -227,6 +228,13 @@ function checkOtherCluster({ status }: StatusProbeResult): CheckResult[] {
     return details("other_cluster_suspected").map((note) => warning(name, note, []));
   }
   return [problem(name, { message, fix: details("other_cluster_fix"), exit: ExitCode.denied })];
+}
+
+/** Warns about `--tls-optional` and `--insecure` on a node that has credentials. */
+function checkMigrationFlags({ status }: StatusProbeResult): CheckResult[] {
+  return notesOf(status)
+    .filter(({ code }) => code === "tls_optional" || code === "insecure_left_over")
+    .map(({ message }) => warning("access", `node ${status.nodeId}: ${message}`, []));
 }
 
 function checkVersions(probes: readonly StatusProbeResult[]): CheckResult {

@@ -1,9 +1,9 @@
 /** Converts the flags of `raft start` to the options of `Raft.start`. */
 import { stampingOf } from "../../../../core/state_machine/store_adapter.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { ANY_ID, type NodeId } from "../../../../base/types.ts";
+import { type Address, ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { ignoredAliasWarnings } from "../../../../base/runtime/shared/modules/path_aliases.ts";
-import { parseAddress } from "../../../../core/config/address.ts";
+import { isLoopback, parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings, startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
@@ -13,6 +13,7 @@ import type { NodeOverrides } from "../../../../server/autopilot/autopilot_optio
 import { pagesOf, type RaftMonitor } from "../../../../server/library/raft_monitor.ts";
 import type { FixedIdOptions } from "../../../../server/library/start_options.ts";
 import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
+import { checkOpenPorts } from "../../../../server/node/options/open_ports.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../settings/read_configuration.ts";
@@ -68,8 +69,13 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
       stopRequested,
       http: monitor && pagesOf(monitor),
     });
+  const common = commonOptions(context, run);
+  // The node checks its ports too, but by then the trace or the autopilot may have created files.
+  const checkPorts = (listen: Address): Promise<void> =>
+    checkOpenPorts(runtime, { ...common, dataPath, listen: parseAddress(listen) });
   const beforeNode = async (overrides: NodeOverrides): Promise<NodeOptions | null> => {
     const plan = planned.latestPlan = await planRun(run, overrides);
+    await checkPorts(plan.listen);
     if (!await hasCertificate(plan.nodeId)) return null;
     // The file may be in the data directory, which the autopilot has only now created.
     if (values.trace !== undefined) {
@@ -91,7 +97,6 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     planned.isTyped = stampingOf(machine) !== null && !Object.hasOwn(machine, "apply");
     return loaded;
   };
-  const common = commonOptions(context, run);
   if (!needsAutopilot(values)) {
     const plan = await beforeNode({});
     planned.options = plan && { ...plan, ...common, ...await loadMachine() };
@@ -104,6 +109,10 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     discovery: discoveryOptions(values),
     ...(values.advertise !== undefined && { advertise: values.advertise }),
   };
+  const { routes } = runtime.network;
+  await checkPorts(
+    "nodeId" in plan ? await chooseListenAddress(plan, { values, routes }) : plan.listen,
+  );
   // A witness takes no backups, so it needs no credentials for the backup destination.
   const isWitness = values.witness || known?.isWitness;
   const backup = isWitness ? undefined : await backupOptionsOf(context, values, dataPath);
@@ -131,6 +140,10 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
   return planned;
 }
 
+function sendsTokenInPlaintext({ http, httpToken, httpTls }: StartValues): boolean {
+  return http !== undefined && httpToken !== undefined && !httpTls && !isLoopback(http);
+}
+
 type NodeSettingName = keyof typeof nodeSettings;
 
 /** Returns the options that do not depend on the content of the data directory. */
@@ -144,6 +157,7 @@ function commonOptions(
       fix: ["add --tls-dir DIR, or omit --api-tokens"],
     });
   }
+  const requiresTls = tls !== undefined && !values.tlsOptional;
   const names = Object.keys(nodeSettings) as NodeSettingName[];
   const unchanged = Object.fromEntries(names.map((name) => [name, values[name]]));
   return {
@@ -170,7 +184,8 @@ function commonOptions(
     savesBlackBox: true,
     tls,
     tlsOptional: values.tlsOptional,
-    insecure: values.insecure,
+    // The node would report the flag as left over, although the page needs it.
+    insecure: values.insecure && !(requiresTls && sendsTokenInPlaintext(values)),
     version: context.program.version,
   };
 }
