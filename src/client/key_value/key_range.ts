@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { KEY_BYTES_MAX } from "../../base/limits.ts";
 import {
   type KvKeys,
   type KvList,
@@ -37,8 +38,18 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
 
 /** Converts a list request to the equivalent range request. */
 export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
-  const key = comesBefore(after, prefix) ? prefix : endOfRange(singleKeyRange(after))!;
+  const key = comesBefore(after, prefix) ? prefix : firstKeyAfter(after);
   return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
+}
+
+/** Returns the smallest valid key that sorts after `key`. */
+function firstKeyAfter(key: Uint8Array): Uint8Array {
+  if (key.length === KEY_BYTES_MAX) {
+    // No key can extend a key of the maximum length.
+    const extensions = prefixRange(key);
+    if (!isUnbounded(extensions)) return extensions.end;
+  }
+  return endOfRange(singleKeyRange(key))!;
 }
 
 export function isOneKey({ end }: KvKeys): boolean {

@@ -14,7 +14,12 @@ import {
   reportUnknownOptions,
   toBytes,
 } from "../../base/checks.ts";
-import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../base/errors.ts";
+import {
+  AbortedError,
+  InvalidRequestError,
+  RefusedError,
+  RevisionCompactedError,
+} from "../../base/errors.ts";
 import { LEASE_GRANT_TRIES } from "../../base/limits.ts";
 import { comesBefore } from "../../core/state_machine/byte_string.ts";
 import { prefixRange, rangeOfList, singleKeyRange } from "./key_range.ts";
@@ -72,6 +77,7 @@ import {
   readResult,
 } from "./key_value_response.ts";
 import { KeyValueWatch, type WatchOptions } from "./key_value_watch.ts";
+import { itemsBytes, type ListOptions, listPages, readAhead } from "./listing.ts";
 import {
   checkLifetime,
   encodeTransaction,
@@ -173,15 +179,7 @@ export interface TransactionOptions extends ProposeOptions {
   readonly maxAgeMs?: number;
 }
 
-/** The options of {@linkcode KeyValueClient.list} and {@linkcode KeyValueClient.items}. */
-export interface ListOptions extends ReadOptions {
-  /** Returns only the keys that sort after this key. */
-  readonly after?: BytesOrText;
-  /** The maximum number of items per page. Default: the limit of the key-value store. */
-  readonly limit?: number;
-  /** If false, the items are returned without their values. Default: true. */
-  readonly withValues?: boolean;
-}
+export type { ListOptions };
 
 /**
  * Reads and writes the key-value store of a cluster.
@@ -478,7 +476,8 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads one page of the keys that start with `prefix`, in ascending byte order.
+   * Reads one page of the keys that start with `prefix`, in ascending byte order. To read all pages
+   * as one state, use {@linkcode KeyValueClient.items}, or pass the first page's `revision`.
    *
    * @example
    * ```ts
@@ -510,9 +509,11 @@ export class KeyValueClient {
   }
 
   /**
-   * Iterates over all keys that start with `prefix`. Each page is a separate read, so keys that are
-   * written during the iteration may or may not appear.
+   * Iterates over the keys that start with `prefix`, as they were when the iteration started. Later
+   * writes do not appear. Up to 64 MiB of items are read ahead.
    *
+   * @throws {RevisionCompactedError} If keys that were not read yet have changed, and the history
+   *   no longer has their earlier state. The items so far are then incomplete.
    * @example
    * ```ts
    * const text = new TextDecoder();
@@ -526,14 +527,27 @@ export class KeyValueClient {
     options: ListOptions = {},
   ): AsyncGenerator<KvItem, void> {
     checkOptions(options, OPTIONS.list);
-    let after = options.after ?? "";
-    for (;;) {
-      const page = await this.list(prefix, { ...options, after });
-      yield* page.items;
-      const last = page.items.at(-1);
-      if (!page.more || last === undefined) return;
-      after = last.key;
+    const pages = listPages({
+      list: (page) => this.list(prefix, page),
+      count: (page) => this.count(prefix, page),
+    }, options);
+    const { signal } = options;
+    for await (const { items } of readAhead(pages, (page) => itemsBytes(page.items))) {
+      if (signal?.aborted === true) throw new AbortedError(signal, "no");
+      yield* items;
     }
+  }
+
+  /**
+   * Counts the keys of all pages that {@linkcode KeyValueClient.list} would return.
+   *
+   * @ignore
+   */
+  async count(prefix: BytesOrText, options: ListOptions = {}): Promise<number> {
+    const { after = "", revision = 0 } = options;
+    const keys = { prefix: toBytes(prefix), after: toBytes(after) };
+    const range = rangeOfList({ type: "list", ...keys, limit: 0, withValues: false });
+    return (await this.#readRange({ ...range, revision, countOnly: true }, options)).count;
   }
 
   /**

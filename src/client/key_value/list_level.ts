@@ -1,8 +1,8 @@
 /**
  * Lists one level of a key hierarchy, like the files and folders of a directory.
  *
- * The listing uses only `list` requests for the given prefix. It therefore works with every
- * release, and needs the same permission as a plain listing of that prefix.
+ * The listing uses only `list` requests for the given prefix. It therefore needs the same
+ * permission as a plain listing of that prefix.
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { KEY_BYTES_MAX, LIST_BYTES_MAX, LIST_ITEMS_MAX } from "../../base/limits.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
 import { comesBefore } from "../../core/state_machine/byte_string.ts";
-import type { KvItem } from "../../core/wire/messages/kv_messages.ts";
-import type { KeyValueClient, ListOptions } from "./key_value_client.ts";
+import type { KvItem, KvListResult } from "../../core/wire/messages/kv_messages.ts";
+import { type ListOptions, readAtKnownRevision } from "./listing.ts";
 
 /** `timeoutMs` applies to each request. One page of a level can need many requests. */
 export interface LevelOptions extends ListOptions {
@@ -30,10 +30,8 @@ export interface LevelPage {
   readonly entries: readonly LevelEntry[];
   /** If true, pass the `key` of the last entry as `after` to read the next page. */
   readonly more: boolean;
-  /** The page includes every write up to this revision. */
+  /** The revision at which all entries were read. */
   readonly revision: Index;
-  /** The page includes no write after this revision. */
-  readonly revisionEnd: Index;
 }
 
 /**
@@ -44,7 +42,7 @@ const KEYS_PER_ENTRY = 64;
 
 /** Reads one page of the keys and sub-prefixes directly below `prefix`. */
 export async function listLevel(
-  store: Pick<KeyValueClient, "list">,
+  store: { list(prefix: Uint8Array, options: ListOptions): Promise<KvListResult> },
   prefix: BytesOrText,
   { separator = "/", after = "", limit = 0, ...options }: LevelOptions = {},
 ): Promise<LevelPage> {
@@ -56,24 +54,23 @@ export async function listLevel(
   const entriesMax = Math.min(limit || LIST_ITEMS_MAX, LIST_ITEMS_MAX);
   const entries: LevelEntry[] = [];
   let bytes = 0;
-  let revision = Infinity;
-  let revisionEnd = 0;
+  let { revision } = options;
   let lastKey = toBytes(after);
   let skipped = prefixThroughNextSeparator(lastKey, level);
   for (let foundCount = 1;;) {
-    const page = await store.list(level.prefix, {
+    const page = await readAtKnownRevision((page) => store.list(level.prefix, page), {
       ...options,
+      ...(revision === undefined ? {} : { revision }),
       after: skipped === null ? lastKey : cursorAfterSubPrefix(skipped, lastKey),
       limit: Math.min(KEYS_PER_ENTRY * Math.max(1, foundCount), LIST_ITEMS_MAX),
     });
-    revision = Math.min(revision, page.revision);
-    revisionEnd = Math.max(revisionEnd, page.revision);
+    revision = page.revision;
     foundCount = 0;
     for (const item of page.items) {
       lastKey = item.key;
       if (skipped !== null && matchesAtOffset(item.key, skipped, 0)) continue;
       if (entries.length === entriesMax || bytes > LIST_BYTES_MAX) {
-        return { entries, more: true, revision, revisionEnd };
+        return { entries, more: true, revision };
       }
       skipped = prefixThroughNextSeparator(item.key, level);
       entries.push(
@@ -83,7 +80,7 @@ export async function listLevel(
       foundCount += 1;
     }
     if (!page.more || page.items.length === 0) {
-      return { entries, more: false, revision, revisionEnd };
+      return { entries, more: false, revision };
     }
   }
 }

@@ -141,13 +141,12 @@ export class FakeCluster implements Cluster {
       const { revision } = await this.keyValue.put(key, String(value));
       return { type: "increment", value, revision, ...this.#applied() };
     },
+    count: (prefix, options) => Promise.resolve(this.#keysAfter(prefix, options?.after).length),
     list: async (prefix, options) => {
-      if (options?.revision !== undefined) return await this.#storeClient.list(prefix, options);
+      const { revision = this.revision } = options ?? {};
+      if (revision !== this.revision) return await this.#storeClient.list(prefix, options);
       this.#record("list", options);
-      const after = textOf(options?.after ?? "");
-      const keys = [...this.items.keys()]
-        .filter((key) => key.startsWith(textOf(prefix ?? "")) && key > after)
-        .sort((a, b) => (a < b ? -1 : 1));
+      const keys = this.#keysAfter(prefix, options?.after);
       // Pages are small so that tests exercise pagination.
       const page = keys.slice(0, Math.min(options?.limit || 2, 2));
       const items = page.map((key) => this.items.get(key)!);
@@ -245,6 +244,12 @@ export class FakeCluster implements Cluster {
 
   close(): void {
     this.isClosed = true;
+  }
+
+  #keysAfter(prefix: BytesOrText = "", after: BytesOrText = ""): string[] {
+    return [...this.items.keys()]
+      .filter((key) => key.startsWith(textOf(prefix)) && key > textOf(after))
+      .sort((a, b) => (a < b ? -1 : 1));
   }
 
   #administer(name: string, options: unknown): void {

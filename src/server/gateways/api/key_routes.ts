@@ -21,6 +21,7 @@ import {
   type KvOperation,
   type KvOperationResult,
   type KvQuery,
+  type KvRange,
   type KvResult,
   NO_CONDITION,
   PLAIN_RANGE,
@@ -192,13 +193,14 @@ const list = route({
       limit,
       withValues: values,
     });
-    const page = await read(call, { ...range, revision });
+    const page = await readListPage(call, { ...range, revision });
+    const readAt = revision || page.revision;
     const last = page.more ? page.entries.at(-1) : undefined;
     return jsonReply({
-      revision: revision || page.revision,
+      revision: readAt,
       items: page.entries.map((entry) => entryJson(entry, values)),
       more: page.more,
-      next: last && nextPageUrl(call.parameters, last.key),
+      next: last && nextPageUrl({ ...call.parameters, revision: readAt }, last.key),
     });
   },
 });
@@ -281,6 +283,23 @@ async function read<Query extends KvQuery>(
     (await sendQuery(call, encodeKvQuery(query))).result,
     query.type,
   );
+}
+
+/**
+ * A load balancer can send the next page of a stale listing to a node that lacks its revision. That
+ * page is then read as a linearizable query.
+ */
+async function readListPage(
+  call: Parameters<typeof sendQuery>[0],
+  range: KvRange,
+): Promise<ResultOf<"range">> {
+  try {
+    return await read(call, range);
+  } catch (error) {
+    const isFutureRevision = error instanceof Problem && error.code === "not_found";
+    if (!isFutureRevision || call.parameters.consistency !== "stale") throw error;
+    return await read({ ...call, parameters: {} }, range);
+  }
 }
 
 async function write<Command extends KvCommand>(

@@ -168,7 +168,10 @@ export const results = {
       revision: described(integer(0), "The revision at which the keys were read."),
       items: list(entry),
       more: flag(),
-      next: optional(text(), "The path and query of the next page. Present if more is true."),
+      next: optional(
+        text(),
+        "The path and query of the next page, at the same revision. Present if more is true.",
+      ),
     }),
   ),
   transaction: namedSchema(

@@ -1,5 +1,15 @@
 /** `raft ls`: lists keys in byte order, page by page. */
-import type { KeyValueClient, ListOptions } from "../../../client/key_value/key_value_client.ts";
+import { RevisionCompactedError } from "../../../base/errors.ts";
+import { LIST_TRIES } from "../../../base/limits.ts";
+import type { KvListResult } from "../../../core/wire/messages/kv_messages.ts";
+import {
+  itemsBytes,
+  type ListingSource,
+  type ListOptions,
+  listPages,
+  readAhead,
+  readAtKnownRevision,
+} from "../../../client/key_value/listing.ts";
 import {
   type LevelEntry,
   type LevelPage,
@@ -9,6 +19,7 @@ import { data, integer, optional, settings, toggle } from "../../../core/config/
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { keyFields, printable, startsWithBytes, toBytes, valueFields } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
+import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { pageOptions, revisionSetting } from "../key_value_requests.ts";
 import { commandHint, flagWithValue } from "../line/suggested_command.ts";
 import type { JsonObject } from "../format/json.ts";
@@ -53,44 +64,61 @@ function selectKeys(flags: ListFlags): ListSelection {
   });
 }
 
+function toLevelPage({ items, more, revision }: KvListResult): LevelPage {
+  return { entries: items.map((item) => ({ isPrefix: false, ...item })), more, revision };
+}
+
 async function readPage(
-  context: CommandContext,
+  { list }: ListingSource,
   { prefix, separator }: ListSelection,
   options: ListOptions,
 ): Promise<LevelPage> {
-  const { keyValue } = await context.cluster();
-  const list: KeyValueClient["list"] = (keys, page) =>
-    keyValue.list(keys, { ...pageOptions(context), ...page });
-  if (separator !== null) {
-    return await listLevel({ list }, prefix, { ...options, separator: toBytes(separator) });
-  }
-  const { items, more, revision } = await list(prefix, options);
-  const entries = items.map((item) => ({ isPrefix: false as const, ...item }));
-  return { entries, more, revision, revisionEnd: revision };
+  if (separator === null) return toLevelPage(await readAtKnownRevision(list, options));
+  const store = { list: (_prefix: unknown, page: ListOptions) => list(page) };
+  return await listLevel(store, prefix, { ...options, separator: toBytes(separator) });
 }
 
+/** Yields the selected entries. All pages have the same revision. */
 async function* readPages(
   context: CommandContext,
   flags: ListFlags,
+  isNamesOnly: boolean,
 ): AsyncGenerator<LevelPage, void> {
   const selection = selectKeys(flags);
-  const { pattern } = selection;
-  let after = toBytes(flags.after ?? "");
-  let left = flags.limit ?? Infinity;
-  for (;;) {
-    const page = await readPage(context, selection, {
-      after,
-      // A limit of 0 lets the node use its maximum page size.
-      limit: left === Infinity || pattern !== null ? 0 : left,
-      withValues: flags.values,
-      ...(flags.revision === undefined ? {} : { revision: flags.revision }),
-    });
-    const entries = page.entries.filter(({ key }) => pattern?.matches(key) ?? true);
+  const { prefix, separator, pattern } = selection;
+  const { keyValue } = await context.cluster();
+  const withTimeout = (page: ListOptions): ListOptions => ({ ...pageOptions(context), ...page });
+  const source: ListingSource = {
+    list: (page) => keyValue.list(prefix, withTimeout(page)),
+    count: (page) => keyValue.count(prefix, withTimeout(page)),
+    isNamesOnly,
+  };
+  const matching = (entries: readonly LevelEntry[]): LevelEntry[] =>
+    entries.filter(({ key }) => pattern?.matches(key) ?? true);
+  let options: ListOptions = {
+    consistency: context.globals.consistency.level,
+    after: toBytes(flags.after ?? ""),
+    withValues: flags.values,
+    ...(flags.revision === undefined ? {} : { revision: flags.revision }),
+  };
+  // `listPages` can outlast a compaction, but only if it reads every key to the end.
+  if (separator === null && flags.limit === undefined) {
+    for await (const result of listPages(source, options)) {
+      const page = toLevelPage(result);
+      yield { ...page, entries: matching(page.entries) };
+    }
+    return;
+  }
+  for (let left = flags.limit ?? Infinity;;) {
+    // A limit of 0 lets the node use its maximum page size.
+    const limit = left === Infinity || pattern !== null ? 0 : left;
+    const page = await readPage(source, selection, { ...options, limit });
+    const entries = matching(page.entries);
     yield { ...page, entries: entries.slice(0, left), more: page.more || entries.length > left };
     left -= entries.length;
     const last = page.entries.at(-1);
     if (!page.more || last === undefined || left <= 0) return;
-    after = last.key;
+    options = { ...options, after: last.key, revision: page.revision };
   }
 }
 
@@ -99,10 +127,9 @@ class ListingProgress {
   readonly #flags: ListFlags;
   more = false;
   lastEntry: LevelEntry | undefined;
-  /** The lowest revision of any page. The listing includes every write up to this revision. */
-  revision = Infinity;
-  /** The highest revision of any page. Writes after `revision` may be missing from the listing. */
-  revisionEnd = 0;
+  revision = 0;
+  /** True if a part of the listing was printed, so that it cannot start again. */
+  hasOutput = false;
   /** The width of the key column so far. */
   #keyColumnWidth = 0;
 
@@ -110,11 +137,10 @@ class ListingProgress {
     this.#flags = flags;
   }
 
-  addPage({ entries, more, revision, revisionEnd }: LevelPage): void {
+  addPage({ entries, more, revision }: LevelPage): void {
     this.more = more;
     this.lastEntry = entries.at(-1) ?? this.lastEntry;
-    this.revision = Math.min(this.revision, revision);
-    this.revisionEnd = Math.max(this.revisionEnd, revisionEnd);
+    this.revision = revision;
   }
 
   formatLines(entries: readonly LevelEntry[]): string[] {
@@ -131,24 +157,15 @@ class ListingProgress {
     );
   }
 
-  warnings(): string[] {
-    if (this.revision >= this.revisionEnd) return [];
-    return [
-      "keys changed during the listing: it includes every write up to revision " +
-      `${this.revision}, and possibly some up to revision ${this.revisionEnd}; for a ` +
-      "consistent view, use raft export",
-    ];
-  }
-
   notes(context: CommandContext): string[] {
-    const { prefix, limit, values, revision, match, oneLevel, separator } = this.#flags;
+    const { prefix, limit, values, match, oneLevel, separator } = this.#flags;
     const notes: string[] = [];
     if (this.more && this.lastEntry !== undefined) {
       const next = commandHint(context, [
         "ls",
         ...(values ? ["--values"] : []),
         ...(limit === undefined ? [] : [`--limit ${limit}`]),
-        ...(revision === undefined ? [] : [`--revision ${revision}`]),
+        `--revision ${this.revision}`,
         ...(match === undefined ? [] : [flagWithValue("--match", match)]),
         ...(oneLevel ? ["--one-level"] : []),
         ...(separator === undefined ? [] : [flagWithValue("--separator", separator)]),
@@ -175,10 +192,15 @@ function entryToJson(item: LevelEntry, values: boolean): JsonObject {
 }
 
 /** Prints each page as it arrives, because the full listing may not fit in memory. */
-async function printLines(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
-  const listing = new ListingProgress(flags);
+async function printLines(
+  context: CommandContext,
+  flags: ListFlags,
+  listing: ListingProgress,
+): Promise<CommandResult> {
   const sink = context.itemPrinter();
-  for await (const page of readPages(context, flags)) {
+  const pages = readPages(context, flags, !flags.values);
+  for await (const page of readAhead(pages, ({ entries }) => itemsBytes(entries))) {
+    listing.hasOutput ||= page.entries.length > 0;
     listing.addPage(page);
     listing.formatLines(page.entries).forEach((line, position) =>
       sink.add({
@@ -189,20 +211,22 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
     await sink.flush();
     if (sink.isPipeClosed) return { document: {}, isPrinted: true };
   }
-  listing.warnings().forEach(context.warn);
   listing.notes(context).forEach((note) => context.info(note));
   return { document: {}, isPrinted: true };
 }
 
-async function collectListing(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
-  const listing = new ListingProgress(flags);
+async function collectListing(
+  context: CommandContext,
+  flags: ListFlags,
+  listing: ListingProgress,
+): Promise<CommandResult> {
   const entries: LevelEntry[] = [];
-  for await (const page of readPages(context, flags)) {
+  for await (const page of readPages(context, flags, false)) {
     listing.addPage(page);
     entries.push(...page.entries);
   }
   const { values } = flags;
-  const { more, revision, revisionEnd, lastEntry } = listing;
+  const { more, revision, lastEntry } = listing;
   const documents = (isPrefix: boolean): JsonObject[] =>
     entries.filter((entry) => entry.isPrefix === isPrefix).map((entry) =>
       entryToJson(entry, values)
@@ -216,7 +240,6 @@ async function collectListing(context: CommandContext, flags: ListFlags): Promis
         : {}),
       more,
       revision,
-      ...(revision < revisionEnd ? { revisionEnd } : {}),
     },
     text: listing.formatLines(entries).map((line) => `${line}\n`).join(""),
     table: {
@@ -227,9 +250,22 @@ async function collectListing(context: CommandContext, flags: ListFlags): Promis
         item.isPrefix ? "" : String(item.revision),
       ]),
     },
-    warnings: listing.warnings(),
     notes: listing.notes(context),
   };
+}
+
+function compactedFailure(cause: RevisionCompactedError): CommandFailure {
+  return new CommandFailure("the listing is incomplete: its revision has been compacted", {
+    exit: ExitCode.notFound,
+    why: ["keys changed during the listing, and the history no longer has their earlier state"],
+    fix: [
+      "run the command again; if a slow program reads its output, write to a file first",
+      "or read the keys from a snapshot: raft export",
+      "or retain more changes: raft help history",
+    ],
+    isRetryable: true,
+    cause,
+  });
 }
 
 export const ls = declareCommand({
@@ -241,10 +277,9 @@ export const ls = declareCommand({
     "matches one character of a set. A backslash makes the next character literal.\n\n" +
     "--one-level lists the keys like a directory: keys that have another / after PREFIX appear " +
     "as one line that ends with that /. In JSON, these lines are in the field prefixes, and the " +
-    "field last has the key for --after.\n\nLong lists are read page by " +
-    "page. A key that exists throughout the listing appears exactly once. A key written during " +
-    "the listing may be missing; a note on stderr reports such writes. For a consistent view at " +
-    "one revision, use --revision or raft export.\n\n--timeout applies to the whole listing. " +
+    "field last has the key for --after.\n\nA listing shows the keys at one " +
+    "revision, even if clients write in the meantime. If that state is compacted before all of " +
+    "it was read, the command exits with code 3.\n\n--timeout applies to the whole listing. " +
     "Without it, each page may take 5s.",
   examples: {
     "raft ls": "every key",
@@ -276,12 +311,20 @@ export const ls = declareCommand({
     after: optional(data({ placeholder: "KEY", summary: "Only keys after this one" })),
     revision: revisionSetting(),
   }),
-  run(context, { arguments: { prefix }, options }) {
+  async run(context, { arguments: { prefix }, options }) {
     const flags = { ...options, prefix: prefix ?? "" };
     const { output, field } = context.globals;
     // `raft shell` may need the JSON document even if the output is text.
     const isText = !context.isJson && output === "text" && field === undefined &&
       !context.isInShell;
-    return isText ? printLines(context, flags) : collectListing(context, flags);
+    for (let tries = 1;; tries += 1) {
+      const listing = new ListingProgress(flags);
+      try {
+        return await (isText ? printLines : collectListing)(context, flags, listing);
+      } catch (error) {
+        if (!(error instanceof RevisionCompactedError) || flags.revision !== undefined) throw error;
+        if (listing.hasOutput || tries === LIST_TRIES) throw compactedFailure(error);
+      }
+    }
   },
 });

@@ -255,6 +255,15 @@ describe("HTTP API routes", () => {
     assert.deepEqual([bare.length, bare[0].key, bare[0].value], [1, "k/a &?#", undefined]);
   });
 
+  it("links to the next page at the same revision, and fails if that is compacted", async () => {
+    for (const key of ["m/b", "m/c", "m/job"]) await store.put(key, "");
+    const { next } = (await send("GET /v1/kv?prefix=m/&limit=2")).json;
+    await store.transaction({ then: [{ delete: "m/job" }, { put: "m/a", value: "" }] });
+    assert.equal((await send(`GET ${next}`)).json.items[0].key, "m/job");
+    await store.compactHistory((await store.put("m/a", "")).revision);
+    assert.equal(await codeOf(`GET ${next}`), "compacted");
+  });
+
   it("treats If-Match and If-None-Match as compare-and-set", async () => {
     const when = (line: string, name: string, tag: string) =>
       send(`${line} /v1/kv/cas`, { headers: { [name]: tag } });

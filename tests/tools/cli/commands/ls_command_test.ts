@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
@@ -15,6 +16,27 @@ async function clusterOf(keys: readonly string[]): Promise<FakeCluster> {
   return cluster;
 }
 
+/** Returns a cluster with a real store, which runs `change` before it serves the second page. */
+async function changingCluster(
+  change: (store: KeyValueClient) => Promise<unknown>,
+): Promise<FakeCluster> {
+  const cluster = new FakeCluster();
+  const store = new KeyValueClient(cluster.leases);
+  for (const key of [...KEYS, "z/job"]) await store.put(key, "");
+  let pageCount = 0;
+  cluster.keyValue.count = (prefix, options) => store.count(prefix, options);
+  cluster.keyValue.list = async (prefix, options) => {
+    pageCount += 1;
+    if (pageCount === 2) await change(store);
+    return await store.list(prefix, { ...options, limit: 2 });
+  };
+  return cluster;
+}
+
+async function compactAll(store: KeyValueClient): Promise<void> {
+  await store.compactHistory((await store.put("a", "")).revision);
+}
+
 describe("raft ls --match and --one-level", () => {
   const keys = ["a", "u/1/mail", "u/1/name", "u/2/mail", "u/3/mail", "u/x", "v:1", "v:2"];
 
@@ -22,7 +44,10 @@ describe("raft ls --match and --one-level", () => {
     const cluster = await clusterOf(keys);
     const some = await runLine("ls --match *mail --limit 2", { cluster });
     assert.equal(some.output, "u/1/mail\nu/2/mail\n");
-    assert.match(some.errors, /raft ls --limit 2 --match '\*mail' --after u\/2\/mail\n/);
+    assert.match(
+      some.errors,
+      /raft ls --limit 2 --revision 18 --match '\*mail' --after u\/2\/mail\n/,
+    );
     assert.equal((await runLine("ls u/ --match ?/x", { cluster })).output, "u/x\n");
     assert.match((await runLine("ls u/*", { cluster })).errors, /raft ls --match 'u\/\*'/);
   });
@@ -73,23 +98,42 @@ describe("raft ls", () => {
     const cluster = await clusterOf(KEYS);
     const some = await runLine("ls --limit 2", { cluster });
     assert.equal(some.output, "a\nb b\n");
-    assert.equal(some.errors, "next page: raft ls --limit 2 --after 'b b'\n");
+    assert.equal(some.errors, "next page: raft ls --limit 2 --revision 15 --after 'b b'\n");
     assert.equal((await runLine("ls --after d", { cluster })).output, "e\n");
   });
 
-  it("reports the first and last revision at which it read if writes happen between the pages of the listing", async () => {
-    const cluster = await clusterOf(KEYS);
-    cluster.onAsk = (count) => cluster.revision = 20 + count;
-    const text = await runLine("ls", { cluster });
-    assert.match(
-      text.errors,
-      /every write up to revision 20, and possibly some up to revision 22;/,
+  it("lists a key exactly once if a transaction moves it between two pages", async () => {
+    for (const line of ["ls", "ls --limit 9", "ls --one-level", "ls --json"]) {
+      const cluster = await changingCluster((store) =>
+        store.transaction({ then: [{ delete: "z/job" }, { put: "0/job", value: "" }] })
+      );
+      const { exit, output } = await runLine(line, { cluster });
+      assert.deepEqual([exit, output.match(/[0z]\//g)], [0, ["z/"]], line);
+    }
+  });
+
+  it("after a compaction, fails if it has printed keys, and otherwise starts again", async () => {
+    const change = async (store: KeyValueClient) => {
+      await store.delete("z/job");
+      await compactAll(store);
+    };
+    const text = await runLine("ls", { cluster: await changingCluster(change) });
+    assert.equal(text.exit, 3);
+    const json = await runLine("ls --json", { cluster: await changingCluster(change) });
+    assert.deepEqual([json.exit, JSON.parse(json.output).items.length], [0, KEYS.length]);
+  });
+
+  it("prints all names after a compaction if only values have changed", async () => {
+    const change = async (store: KeyValueClient) => {
+      await store.put("z/job", "new");
+      await compactAll(store);
+    };
+    const names = await runLine("ls", { cluster: await changingCluster(change) });
+    assert.deepEqual([names.exit, names.output], [0, `${[...KEYS, "z/job"].join("\n")}\n`]);
+    assert.equal(
+      (await runLine("ls --values", { cluster: await changingCluster(change) })).exit,
+      3,
     );
-    cluster.asked.length = 0;
-    const { revision, revisionEnd } = JSON.parse(
-      (await runLine("ls --json", { cluster })).output,
-    );
-    assert.deepEqual([revision, revisionEnd], [20, 22]);
   });
 
   it("stops fetching pages silently if standard output is closed", async () => {
