@@ -97,7 +97,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "cliffy", home: "src/tools/cli/commands/dev/dev_prompt.ts" },
   { name: "cli-progress", home: "src/tools/cli/output/progress_bar.ts" },
   { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
-  { name: "@peculiar/x509", home: "src/tools/cli/commands/tls/x509_library.ts" },
+  { name: "@peculiar/x509", home: "src/core/x509/x509_library.ts" },
   { name: "csv-parse", home: "src/tools/cli/commands/sql/csv_reader.ts" },
   { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
   { name: "age-encryption", home: "src/server/backup/age_cipher.ts" },

@@ -1,6 +1,6 @@
 /** Builds and checks the chain from a certificate to a trusted CA, as a TLS peer does. */
 import { counted } from "../../../../base/counted.ts";
-import type { Certificate } from "./certificate.ts";
+import type { Certificate } from "../../../../core/x509/certificate.ts";
 
 export interface Chain {
   /** The leaf certificate, followed by each issuer that was found. */

@@ -16,7 +16,7 @@ import { hostNamedBy, hostProblem, nodeNamedBy } from "../../../../core/transpor
 import type { Address } from "../../../../base/types.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import type { Certificate } from "./certificate.ts";
+import type { Certificate } from "../../../../core/x509/certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";
 
 /** The runtimes reject shorter RSA keys. */

@@ -21,7 +21,7 @@ import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { caFilePath } from "../../tls_flags.ts";
-import { Certificate, parseCertificates } from "./certificate.ts";
+import { Certificate, parseCertificates } from "../../../../core/x509/certificate.ts";
 import { checkAuthorities, checkCertificate, checkKey } from "./check_certificate.ts";
 
 /** The base names of the certificate and key files, each with its expected holder. */

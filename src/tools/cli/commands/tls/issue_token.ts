@@ -9,7 +9,7 @@ import type { Caller } from "../../../../core/wire/messages/hello.ts";
 import { signToken } from "../../../../server/gateways/api/bearer_token.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { pemOfKey } from "./issue_certificate.ts";
+import { pemOfKey } from "../../../../core/x509/issue_certificate.ts";
 import { NO_ROLE_NOTE, readValidAuthority } from "./issued_files.ts";
 
 interface TokenRequest extends Caller {

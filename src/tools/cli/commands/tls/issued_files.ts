@@ -17,7 +17,7 @@ import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { type Certificate, parseCertificates } from "./certificate.ts";
+import { type Certificate, parseCertificates } from "../../../../core/x509/certificate.ts";
 import {
   type Authority,
   createAuthority,
@@ -25,7 +25,7 @@ import {
   newPrivateKey,
   renewAuthority,
   type Validity,
-} from "./issue_certificate.ts";
+} from "../../../../core/x509/issue_certificate.ts";
 import { mergedListText, readIfExists, readRevocations } from "./revocation_files.ts";
 
 export const NO_ROLE_NOTE = "warning: this credential has no role, so it administers a SQL or " +

@@ -22,7 +22,7 @@ import {
 } from "../../../../core/transport/revocation_list.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { parseCertificates } from "./certificate.ts";
+import { parseCertificates } from "../../../../core/x509/certificate.ts";
 import { findChain } from "./certificate_chain.ts";
 import type { RevokedCredential } from "./revoked_credential.ts";
 

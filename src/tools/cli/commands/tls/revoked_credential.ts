@@ -14,7 +14,7 @@ import { parseCredentialId } from "../../../../core/transport/revocation_list.ts
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readStandardInput } from "../../terminal.ts";
-import { type Certificate, parseCertificates } from "./certificate.ts";
+import { type Certificate, parseCertificates } from "../../../../core/x509/certificate.ts";
 
 export interface RevokedCredential {
   readonly id: string;

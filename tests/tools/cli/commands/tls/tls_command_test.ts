@@ -12,7 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { parseCertificates } from "../../../../../src/tools/cli/commands/tls/certificate.ts";
+import { parseCertificates } from "../../../../../src/core/x509/certificate.ts";
 import { checkCertificate } from "../../../../../src/tools/cli/commands/tls/check_certificate.ts";
 import { systemMachine } from "../../../../../src/base/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";

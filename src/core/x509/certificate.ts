@@ -1,6 +1,6 @@
 /** Wraps an X.509 certificate for the `raft tls` commands. */
-import { isSameBytes } from "../../../../base/bytes.ts";
-import { revocationIds } from "../../../../base/runtime/shared/tls/peer_certificate.ts";
+import { isSameBytes } from "../../base/bytes.ts";
+import { revocationIds } from "../../base/runtime/shared/tls/peer_certificate.ts";
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { PrivateKeyForms } from "../../../../base/runtime/shared/tls/private_key.ts";
+import type { PrivateKeyForms } from "../../base/runtime/shared/tls/private_key.ts";
 import { Certificate } from "./certificate.ts";
 import {
   AuthorityKeyIdentifierExtension,
