@@ -17,6 +17,7 @@ const nodeParts = [
   "detection",
   "black_box",
   "startup",
+  "x509",
 ];
 
 /**
@@ -32,6 +33,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   storage: below(foundation, ["wire"]),
   "state_machine": below(foundation, ["wire"]),
   transport: below(foundation, ["wire"]),
+  // Issues and parses certificates with the X.509 library, which a client never loads.
+  x509: below(foundation, ["transport", "adapters"]),
   observability: below(foundation, ["wire"]),
   config: foundation,
   "black_box": foundation,

@@ -17,6 +17,7 @@ import {
   type MemberChangeRequest,
   type NodeId,
 } from "./types.ts";
+import { redactTokens } from "./without_tokens.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"];
 
@@ -40,7 +41,7 @@ export function isBytes(value: unknown): value is Uint8Array {
 
 /** Describes a value briefly for an error message, for example `NaN`, `"text"` or `a promise`. */
 export function describeValue(value: unknown): string {
-  if (typeof value === "string") return JSON.stringify(value.slice(0, 64));
+  if (typeof value === "string") return JSON.stringify(redactTokens(value.slice(0, 64)));
   if (value === null || typeof value !== "object") return String(value);
   if (isBytes(value)) return `a Uint8Array of ${counted(value.length, "byte")}`;
   if (typeof (value as { then?: unknown }).then === "function") return "a promise";

@@ -16,6 +16,8 @@ export type RefusalCode =
   | "tls_unsupported"
   /** The other side does not trust the certificate authority (CA) of a certificate. */
   | "untrusted_authority"
+  /** Like `untrusted_authority`, if the CA of either side comes from a cluster secret. */
+  | "wrong_secret"
   /** A certificate or its CA certificate is not valid yet. */
   | "certificate_not_yet_valid"
   /** The other side presented no certificate. */

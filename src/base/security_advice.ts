@@ -13,6 +13,11 @@ export function certificateFix(id: NodeId): Words {
   return { ...step, manualId: "certificate" };
 }
 
+export const SAME_SECRET_FIX: Words = cliOnlyAdvice(
+  "give every node the same cluster secret, and compare the ids of their secrets",
+  "raft tls check",
+);
+
 const HOST_CERTIFICATE_FIX: Words = cliOnlyAdvice(
   "give the node a certificate that contains no node id and is valid for its advertised host",
   "raft tls host HOST",
@@ -67,18 +72,18 @@ export const AUTHORITY_RENEWAL_FIX =
   'renew it, and copy it to every node and client: "raft tls ca --renew"';
 
 /** The rejection message for a peer that connects with TLS to a node without TLS. */
-export const NO_TLS = "this node does not use TLS: connect without a certificate, or give the " +
-  "node one (--tls-dir, option tls)";
+export const NO_TLS = "this node does not use TLS: connect without a secret or certificate, or " +
+  "give the node one (RAFT_SECRET, --tls-dir, option tls)";
 
 export const SHOW_CERTIFICATE_FIX: Words = {
-  program: "connect with a certificate: the option tls",
-  command: "connect with a certificate: --tls-dir DIR",
+  program: "connect with the cluster secret or a certificate: the option tls",
+  command: "connect with the cluster secret or a certificate: RAFT_SECRET or --tls-dir DIR",
 };
 
 /** Advice for nodes that have access rules but no TLS, and so cannot identify any client. */
 export const NODES_WITHOUT_TLS_FIX: Words = {
-  program: "restart the nodes with certificates: the option tls of Raft.start",
-  command: "restart the nodes with certificates: raft start --tls-dir DIR",
+  program: "restart the nodes with a cluster secret: the option tls of Raft.start",
+  command: "restart the nodes with a cluster secret: see raft help secret new",
 };
 
 /** Returns the advice for a client that the access rules deny a key prefix. */

@@ -7,6 +7,11 @@ const START_COMMAND = /(?:^|: )(?:env -i \S+ )?raft start (?:--data \S+ )?--id (
 /** The flags to suggest if the paths of the node's certificates are unknown. */
 export const TLS_PLACEHOLDER: readonly string[] = ["--tls-dir", "TLS_DIR"];
 
+export const SECRET_FILE_FLAG = "--secret-file";
+
+/** The flags to suggest if the node has a secret, but no known file contains it. */
+export const SECRET_PLACEHOLDER: readonly string[] = [SECRET_FILE_FLAG, "SECRET_FILE"];
+
 export const TLS_OPTIONAL_FLAG = "--tls-optional";
 
 /** Returns the quoted flags, each with a leading space. */
@@ -17,7 +22,7 @@ export function flagsText(flags: readonly string[]): string {
 /** Appends `flags` if `text` ends with a start command that has no TLS flag. */
 export function withTlsFlags(text: string, flags: readonly string[] = TLS_PLACEHOLDER): string {
   const id = START_COMMAND.exec(text)?.[1];
-  if (id === undefined || text.includes(" --tls-")) return text;
+  if (id === undefined || / --(?:tls-|secret-file)/.test(text)) return text;
   return text + flagsText(tlsFlagsFor(id, flags));
 }
 

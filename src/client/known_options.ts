@@ -169,6 +169,8 @@ export const OPTIONS = {
     "certificateFile",
     "keyFile",
     "revokedFile",
+    "secret",
+    "secretFile",
   ]),
   propose: withForwardedOptions(defineCallOptions("propose", PROPOSE)),
   query: withForwardedOptions(defineCallOptions("query", QUERY)),

@@ -124,7 +124,7 @@ describe("running as root in a service's directory", () => {
       const lines = [
         ["snapshot", "restore", backup, "--data", "new/1", "--id", "1"],
         ["tls", "ca", "--out", "ca"],
-        ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
+        ["tls", "client", "ann", "--role", "reader", "--ca", "ca", "--out", "ann"],
       ];
       for (const args of lines) assertExit(await run(args, { folder }), 0);
       assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));

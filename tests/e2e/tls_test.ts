@@ -379,7 +379,7 @@ describe("certificates", () => {
       assertExit(await runRaft(["tls", "ca"], { folder }), 0);
       const roots = made.map(({ root }) => root).join("");
       writeFileSync(join(folder, "tls", "ca.crt"), roots, { flag: "a" });
-      assertExit(await runRaft(["tls", "client", "alice"], { folder }), 0);
+      assertExit(await runRaft(["tls", "client", "alice", "--role", "operator"], { folder }), 0);
       const client = join(folder, "tls", "alice");
       await Promise.all(made.map(({ certificate, key }, i) => {
         const directory = join(folder, `node-${i + 1}`);

@@ -8,6 +8,7 @@ import {
   choice,
   consistency,
   duration,
+  keyFile,
   optional,
   settings,
   text,
@@ -50,6 +51,11 @@ export const globalSettings = settings({
     defaultText: "linearizable",
     isConfigurable: true,
   }),
+  secretFile: optional(keyFile({
+    summary: "Enable mutual TLS with the cluster secret in this file, from raft secret new. " +
+      "Without a file, the variable RAFT_SECRET can hold the secret itself",
+    isConfigurable: true,
+  })),
   tlsDir: optional(text({
     placeholder: "DIR",
     summary: "Enable mutual TLS with the files in DIR: ca.crt, plus client.crt and client.key " +

@@ -24,7 +24,7 @@ import {
   type QuantityRange,
   SIZE_FORMS,
 } from "./units.ts";
-import { containsBackupKey } from "../../base/without_tokens.ts";
+import { containsSecret } from "../../base/without_tokens.ts";
 import { UsageError } from "./usage_error.ts";
 
 export interface SettingMetadata {
@@ -147,7 +147,7 @@ export function text(metadata: SettingMetadata): Setting<string> {
 }
 
 function parseKeyPath(value: string): string {
-  if (!containsBackupKey(value)) return parseNonEmptyText(value);
+  if (!containsSecret(value)) return parseNonEmptyText(value);
   throw new UsageError("The value contains a secret key: expected the path of a key file", {
     fix: ["save the key in a file, and pass the path of that file"],
   });

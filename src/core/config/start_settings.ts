@@ -399,13 +399,13 @@ const configurableSettings = configurable({
     defaultNote: "disabled",
   })),
   apiAllowHost: optional(nameList({
-    summary: "With --api and without TLS: also accept these host names in URLs, such as the name " +
-      "of a load balancer",
+    summary: "With --api: further host names under which clients reach the node, such as the " +
+      "name of a load balancer. A node with a secret lists them in its certificate",
     defaultNote: "IP addresses, localhost and the members' names",
   })),
   apiTokens: toggle({
-    summary:
-      "With --api and TLS: accept the tokens of raft tls token in place of a client certificate",
+    summary: "With --api and --tls-dir: accept the tokens of raft tls token in place of a client " +
+      "certificate. A node with a secret always accepts them",
   }),
   etcd: optional(address({
     summary: "Serve the etcd v3 API on this address",

@@ -38,7 +38,16 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "s3Region",
     "s3Credentials",
   ],
-  "TLS": ["tlsDir", "tlsCa", "tlsCert", "tlsKey", "tlsRevoked", "tlsOptional", "insecure"],
+  "TLS": [
+    "secretFile",
+    "tlsDir",
+    "tlsCa",
+    "tlsCert",
+    "tlsKey",
+    "tlsRevoked",
+    "tlsOptional",
+    "insecure",
+  ],
   "Monitoring and logging": [
     "http",
     "httpToken",

@@ -4,9 +4,11 @@
  *
  * @module
  */
+import { SECRET_VARIABLE } from "../../base/secret_names.ts";
 import { configurable, keyFile, optional, text } from "./settings.ts";
 
 export const CREDENTIAL_VARIABLES: readonly string[] = [
+  SECRET_VARIABLE,
   "RAFT_S3_ACCESS_KEY_ID",
   "RAFT_S3_SECRET_ACCESS_KEY",
   "RAFT_S3_SESSION_TOKEN",

@@ -7,7 +7,7 @@ import {
   type Words,
 } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import { flagsText, rescueCopyFlags } from "../../base/tls_advice.ts";
+import { flagsText, rescueCopyFlags, SECRET_FILE_FLAG } from "../../base/tls_advice.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
@@ -137,17 +137,26 @@ export function justStartFix(path: string, id: NodeId, flags: readonly string[])
  * that TLS is required, and `flags` are the TLS flags of the last run.
  */
 export function tlsRequiredFix(file: string, flags: readonly string[]): Words[] {
-  const disable = "to disable TLS, first restart every node with its certificate and with";
-  return [
-    {
-      program: "start the node with its certificate: the option tls",
-      command: `start the node with its certificate:${flagsText(flags)}`,
-    },
-    { program: `${disable} tlsOptional: true`, command: `${disable} --tls-optional` },
-    cliOnlyAdvice(
+  const usesSecret = flags.includes(SECRET_FILE_FLAG);
+  const credential = usesSecret ? "the cluster secret" : "its certificate";
+  const how = usesSecret ? " set RAFT_SECRET, or add" : "";
+  const disable = `to disable TLS, first restart every node with ${credential} and with`;
+  const replace = usesSecret
+    ? cliOnlyAdvice(
+      "if the secret is lost, give all nodes a new one; the data is not encrypted",
+      "raft secret new",
+    )
+    : cliOnlyAdvice(
       "if all certificates are lost, create a new CA and issue new ones; the data is not encrypted",
       "raft tls ca",
-    ),
+    );
+  return [
+    {
+      program: `start the node with ${credential}: the option tls`,
+      command: `start the node with ${credential}:${how}${flagsText(flags)}`,
+    },
+    { program: `${disable} tlsOptional: true`, command: `${disable} --tls-optional` },
+    replace,
     "or, to give every client that reaches this node full access, delete this file and start " +
     `again: ${shellQuote(file)}`,
   ];

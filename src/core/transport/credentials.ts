@@ -1,6 +1,6 @@
 /**
- * The TLS credentials of a node or a client, given as PEM strings or as files. Files are reloaded,
- * so a certificate can be rotated without a restart.
+ * The TLS credentials of a node or a client, given as a cluster secret, as PEM strings or as files.
+ * Files are reloaded, so a secret or a certificate can be rotated without a restart.
  *
  * Files can be replaced during a reload, by renaming each file or their directory. So the CA, the
  * certificate and the key are accepted only as a set. If the new set is unusable, the previous set
@@ -26,6 +26,7 @@ import {
   type TlsFacts,
   type TlsOptions,
 } from "../../base/runtime/runtime.ts";
+import { containsSecret } from "../../base/without_tokens.ts";
 import { isTruncated, type PemContent, readPem } from "./pem_file.ts";
 import {
   parseCredentialId,
@@ -33,10 +34,22 @@ import {
   RevocationListError,
   REVOKED_FILE,
 } from "./revocation_list.ts";
+import type { SecretReader, ServerIssuer } from "./secret_reader.ts";
 import { type ClosureLogger, TrustedConnections } from "./trusted_connections.ts";
 
-/** The locations of the TLS files. Any file without its own path is read from `directory`. */
+/**
+ * A cluster secret, or the locations of the TLS files. Any file without its own path is read from
+ * `directory`.
+ */
 export interface TlsFiles {
+  /**
+   * The cluster secret from `raft secret new`, which replaces the CA, the certificate and the key.
+   * A client with the secret is an operator. During a rotation, list several secrets with spaces
+   * between them: the first signs, and all are trusted.
+   */
+  readonly secret?: string;
+  /** A file that contains the cluster secret. */
+  readonly secretFile?: string;
   /**
    * A directory with `ca.crt` and a certificate and key: `node.crt` and `node.key` for a node, or
    * `client.crt` and `client.key` for a client. If only one of these pairs exists, it is used. The
@@ -57,8 +70,8 @@ export interface TlsFiles {
 }
 
 /**
- * A certificate, its private key and the trusted CAs, either as PEM strings or as files. Files are
- * reloaded after they change.
+ * A cluster secret, or a certificate with its private key and the trusted CAs. Both can be given as
+ * text or as files. Files are reloaded after they change.
  */
 export type TlsSource = TlsOptions | TlsFiles;
 
@@ -75,6 +88,8 @@ export interface CredentialsOptions {
   readonly network: Pick<Network, "examineTls">;
   /** The file system to read from, or a function that lazily loads a minimal read-only one. */
   readonly files: FileSystem | (() => Promise<ReadableFiles>);
+  /** With a secret: issues the certificate of a server. Default: the holder is an operator. */
+  readonly issuer?: ServerIssuer | undefined;
   /** Throws to reject newly loaded certificates. */
   readonly check?: (facts: TlsFacts) => void;
   /** True if the owner reloads periodically. Otherwise that happens while a connection is open. */
@@ -93,6 +108,7 @@ export class Credentials {
   #currentTls: TlsOptions | null = null;
   #revokedIds: ReadonlySet<string> = new Set();
   #hasReadList = false;
+  #secretReader: SecretReader | null = null;
   #reloadInProgress: Promise<boolean> | null = null;
 
   /** Does not read any file. Call `read` or `reloadOrCurrent` to load the credentials. */
@@ -115,6 +131,11 @@ export class Credentials {
   /** The ids on the revocation list. */
   get revokedIds(): ReadonlySet<string> {
     return this.#revokedIds;
+  }
+
+  /** The ids of the keys that all holders of a secret share. Empty without a secret. */
+  get sharedOperatorIds(): readonly string[] {
+    return this.#secretReader?.secret?.operatorIds ?? [];
   }
 
   /**
@@ -205,7 +226,7 @@ export class Credentials {
   async #readTlsIfChanged(): Promise<{ tls: TlsOptions; facts: TlsFacts | null } | null> {
     const { clock, check } = this.#options;
     for (let attempt = 1;; attempt += 1) {
-      const tls = isPem(this.#source) ? this.#source : await this.#readFiles(this.#source);
+      const tls = await this.#readSource();
       if (this.#currentTls !== null && isSameTls(this.#currentTls, tls)) return null;
       try {
         const facts = await this.#examineTls(tls);
@@ -223,6 +244,7 @@ export class Credentials {
   async #readRevoked(): Promise<ReadonlySet<string> | null> {
     const source = this.#source;
     if (isPem(source)) return new Set(source.revoked?.map((id) => parseCredentialId(id) ?? id));
+    if (hasSecret(source) && source.revokedFile === undefined) return null;
     const path = revocationListPath(source);
     try {
       const entries = readRevocationList(await (await this.#files()).read(path), path);
@@ -249,6 +271,15 @@ export class Credentials {
         ? new InvalidRequestError(cause.message, { cause })
         : cause;
     }
+  }
+
+  async #readSource(): Promise<TlsOptions> {
+    const source = this.#source;
+    if (isPem(source)) return source;
+    if (!hasSecret(source)) return await this.#readFiles(source);
+    const { SecretReader } = await import("./secret_reader.ts");
+    this.#secretReader ??= new SecretReader(source, this.#options.issuer);
+    return await this.#secretReader.read(() => this.#files());
   }
 
   async #readFiles(source: TlsFiles): Promise<TlsOptions> {
@@ -287,17 +318,39 @@ export class Credentials {
   }
 }
 
+const SECRET_FIELDS = ["secret", "secretFile"] as const;
+const FILE_FIELDS = ["directory", "caFile", "certificateFile", "keyFile"] as const;
+
+/** True if the credentials come from a cluster secret. */
+export function hasSecret(source: TlsSource | undefined): boolean {
+  return source !== undefined && SECRET_FIELDS.some((name) => name in source);
+}
+
+function checkSecretSource(source: TlsSource): void {
+  const [first, second] = [...SECRET_FIELDS, ...FILE_FIELDS, "ca"].filter((one) => one in source);
+  if (second !== undefined) {
+    throw new InvalidRequestError(`Cannot use tls.${first} together with tls.${second}`, {
+      fix: ["pass either one secret or certificates"],
+    });
+  }
+  if ("secretFile" in source && containsSecret(source.secretFile ?? "")) {
+    throw new InvalidRequestError("Cannot use tls.secretFile: it is a secret, and not a path", {
+      fix: ["pass it as tls.secret"],
+    });
+  }
+}
+
 export function checkTlsSource(source: TlsSource): void {
-  const wanted = "{ directory }, or { ca, certificate, key } as PEM texts";
+  const wanted = "{ secret }, { secretFile }, { directory }, or { ca, certificate, key } as PEM " +
+    "texts";
   checkObject("tls", source, wanted);
   const fields: Readonly<Record<string, unknown>> = { ...source };
   const names = isPem(source)
     ? ["ca", "certificate", "key"]
-    : ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"].filter((one) =>
-      one in fields
-    );
+    : [...SECRET_FIELDS, ...FILE_FIELDS, "revokedFile"].filter((one) => one in fields);
   if (names.length === 0) throw invalidArgument("tls", source, wanted);
   for (const one of names) checkText(`tls.${one}`, fields[one]);
+  if (hasSecret(source)) checkSecretSource(source);
   const { revoked = [] } = fields;
   const isId = (id: unknown): boolean => typeof id === "string" && parseCredentialId(id) !== null;
   if (Array.isArray(revoked) && revoked.every(isId) && (isPem(source) || revoked.length === 0)) {

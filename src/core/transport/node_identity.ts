@@ -2,13 +2,15 @@
  * Checks that a TLS certificate belongs to the node that presents it.
  *
  * A certificate with the common name `node-N` is valid only for node N. A certificate with any
- * other common name is valid for a node if it lists the host of that node's address. A client-only
- * certificate is not valid for any node.
+ * other common name is valid for a node if it lists the host of that node's address. A server
+ * certificate from a cluster secret is valid for every node. A client-only certificate is not valid
+ * for any node.
  *
  * @module
  */
 import { splitAddress } from "../../base/address.ts";
 import type { PeerCertificate } from "../../base/runtime/runtime.ts";
+import { ANY_NODE_HOST } from "../../base/secret_names.ts";
 import { type Address, ANY_ID, type NodeId } from "../../base/types.ts";
 
 /** Returns the id in a common name of the form `node-N`, or null. */
@@ -26,6 +28,11 @@ export function hostNamedBy(
 ): string | null {
   const isNamed = isForServers && commonName.startsWith(HOST_NAME_PREFIX);
   return isNamed ? commonName.slice(HOST_NAME_PREFIX.length) : null;
+}
+
+/** True for the certificate that a node has issued to itself from a cluster secret. */
+export function isForAnyNode({ hosts }: Pick<PeerCertificate, "hosts">): boolean {
+  return hosts.includes(ANY_NODE_HOST);
 }
 
 /** Returns why the certificate's common name or key usage rules out node `id`, or else null. */
@@ -49,6 +56,7 @@ export function dialerProblem(
 ): string | null {
   const problem = nameProblem(certificate, id);
   if (problem !== null || nodeNamedBy(certificate) !== null) return problem;
+  if (isForAnyNode(certificate)) return null;
   const host = hostProblem(certificate, address);
   return host === null
     ? null

@@ -115,6 +115,11 @@ export function isTruncated(content: Uint8Array): boolean {
   return rest.includes("-----BEGIN") || /(?:^|\n)-{1,5}[BEGI]*$/.test(rest);
 }
 
+/** Converts a certificate from DER to PEM. */
+export function certificatePem(der: Uint8Array): string {
+  return formatPemBlock(derToPemBlock(der));
+}
+
 function parsePemBlocks(text: string): PemBlock[] {
   return Array.from(text.matchAll(BLOCK), ([, label = "", body = ""]) => {
     // Legacy keys have header lines, followed by an empty line.

@@ -1,4 +1,4 @@
-/** Wraps an X.509 certificate for the `raft tls` commands. */
+/** Wraps a parsed X.509 certificate. */
 import { isSameBytes } from "../../base/bytes.ts";
 import { revocationIds } from "../../base/runtime/shared/tls/peer_certificate.ts";
 import {

@@ -27,6 +27,20 @@ const CURVE = { name: "ECDSA", namedCurve: "P-256" };
 /** Certificates are backdated by this much, so that hosts with a slow clock accept them. */
 const CLOCK_TOLERANCE_MS = 3_600_000;
 
+/** Added to every node certificate, so that the node is reachable from its own host. */
+export const LOCAL_HOSTS: readonly string[] = ["localhost", "127.0.0.1", "::1"];
+
+const UNLIMITED_FROM_MS = Date.UTC(2000, 0) + CLOCK_TOLERANCE_MS;
+
+/**
+ * From the year 2000 to 9999, for the holders of a cluster secret. They can sign a new certificate
+ * at any time, so an expiry would protect nothing.
+ */
+export const UNLIMITED: Validity = {
+  nowMs: UNLIMITED_FROM_MS,
+  validMs: Date.UTC(9999, 11, 30) - UNLIMITED_FROM_MS,
+};
+
 export interface Authority {
   readonly certificate: Certificate;
   readonly key: PrivateKeyForms;
@@ -66,8 +80,16 @@ export function createAuthority(
   cluster: string,
   validity: Validity,
 ): Promise<Certificate> {
-  const subject = subjectOf({ name: `${cluster} CA`, cluster, organizationalUnits: [] });
-  return signSelf(key, { subject, algorithm: CURVE, validity });
+  const subject = { name: `${cluster} CA`, cluster, organizationalUnits: [] };
+  return createNamedAuthority(key, subject, validity);
+}
+
+export function createNamedAuthority(
+  key: PrivateKeyForms,
+  subject: CertificateSubject,
+  validity: Validity,
+): Promise<Certificate> {
+  return signSelf(key, { subject: subjectOf(subject), algorithm: CURVE, validity });
 }
 
 /**

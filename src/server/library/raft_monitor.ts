@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { splitAtPort } from "../../base/address.ts";
+import { hostOf, splitAtPort } from "../../base/address.ts";
 import { invalidArgument, reportUnknownOptions } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { detectProcessUsage, detectRuntime } from "../../base/runtime/detect.ts";
@@ -16,6 +16,7 @@ import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { isOnNetwork } from "../node/options/open_ports.ts";
 import { PLAIN_TOKEN_FIX } from "../pages/page_advice.ts";
+import { serverIssuer } from "../node/port/server_issuer.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import type * as httpPages from "../pages/http_pages.ts";
 
@@ -43,7 +44,7 @@ export interface RaftMonitorOptions {
   /** If true, the token also grants read access to SQL data and typed state. Default: false. */
   readonly data?: boolean | undefined;
   /**
-   * Serves HTTPS on `listen` with this node certificate. A client with an operator certificate then
+   * Serves HTTPS on `listen` with this secret or node certificate. A client with an operator certificate then
    * needs no token. Default: plain HTTP.
    */
   readonly tls?: TlsSource | undefined;
@@ -131,13 +132,16 @@ export class RaftMonitor {
     const readToken = async (): Promise<Uint8Array> =>
       new TextEncoder().encode(typeof token === "function" ? await token() : token);
     const { openHttpPages } = await loadPages();
+    const nodeHosts = new Set<string>();
+    const issuer = serverIssuer(() => [hostOf(listen ?? ""), ...nodeHosts]);
     const pages = await openHttpPages({
       listen,
       basePath: basePath.replace(/\/+$/, ""),
       readToken: token === undefined ? null : readToken,
       data: options.data === true,
       tokenName: options.tokenName ?? "token",
-      tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger }),
+      tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger, issuer }),
+      onAttach: (node) => node.hosts.forEach((host) => nodeHosts.add(host)),
       network,
       clock,
       logger,

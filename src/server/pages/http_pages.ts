@@ -31,6 +31,8 @@ import { type Page, type PageRequest, servePages } from "./page_server.ts";
 interface ShownNode extends DataNode {
   readonly nodeId: NodeId;
   readonly address: Address;
+  /** The hosts at which the node is reached. */
+  readonly hosts: readonly string[];
   readonly client: RaftClient;
   readings(): NodeReadings;
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]>;
@@ -63,6 +65,8 @@ export interface HttpPagesOptions {
   readonly tokenName: string;
   /** Without credentials, the server uses plain HTTP. */
   readonly tls?: Credentials | undefined;
+  /** Called with each node that the pages show. */
+  readonly onAttach?: (node: ShownNode) => void;
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -137,6 +141,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     detach,
     attach(started) {
       node = started;
+      options.onAttach?.(started);
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
       history.follow(client);

@@ -22,7 +22,7 @@ const COMMON: ReadonlySet<string> = new Set([
   ...["start", "dev", "demo", "shell", "get", "put", "del", "undelete", "ls", "txn", "watch"],
   ...["export", "import", "sql", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "backup run", "backup restore", "doctor"],
-  ...["tls ca", "tls issue", "tls client", "access allow"],
+  ...["secret new", "tls client", "tls token", "access allow"],
 ]);
 
 type CommandFile = () => Promise<Readonly<Record<string, Command>>>;
@@ -106,6 +106,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "error": () => import("./commands/help_command.ts"),
   },
   "SETUP": {
+    "secret new, secret ca": () => import("./commands/secret_command.ts"),
     "tls ca, tls issue, tls host, tls client, tls token, tls revoke, tls check": () =>
       import("./commands/tls/tls_command.ts"),
     "config show, config check, config schema": () => import("./commands/config_command.ts"),

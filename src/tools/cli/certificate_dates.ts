@@ -10,6 +10,7 @@
 import { cliText } from "../../base/advice.ts";
 import { certificateDatesFix, clockFix } from "../../base/security_advice.ts";
 import { CERTIFICATE_WAIT_POLL_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
+import { serverIssuer } from "../../server/node/port/server_issuer.ts";
 import type { HttpPages } from "../../server/pages/http_pages.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Runtime, TlsFacts } from "../../base/runtime/runtime.ts";
@@ -127,7 +128,8 @@ async function readTlsFacts(
   { clock, network, files: disk }: Runtime,
   { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },
 ): Promise<TlsFacts | null> {
-  const credentials = new Credentials(files, { holder, clock, network, files: disk });
+  const issuer = holder === "node" ? serverIssuer(() => []) : undefined;
+  const credentials = new Credentials(files, { holder, clock, network, files: disk, issuer });
   await credentials.read();
   return credentials.certificateFacts;
 }

@@ -53,7 +53,10 @@ export interface CommandResult {
 /** Maps each example command line to its description. */
 export type Examples = Readonly<Record<string, string>>;
 
-export type GlobalValues = SettingValues<(typeof globalSettings)["shape"]>;
+export type GlobalValues = SettingValues<(typeof globalSettings)["shape"]> & {
+  /** The value of RAFT_SECRET. It is not a setting, because settings are printed. */
+  readonly secret?: string | undefined;
+};
 
 export interface ProgramVersion {
   readonly version: string;

@@ -52,7 +52,8 @@ import { formatJson, type Json, type JsonObject } from "./format/json.ts";
 import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
 import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
-import { flagsOfTls, tlsFilesOf } from "./tls_flags.ts";
+import { flagsOfTls, secretSourceOf, tlsFilesOf } from "./tls_flags.ts";
+import { SECRET_VARIABLE } from "../../base/secret_names.ts";
 import { TLS_PLACEHOLDER, withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 
 export interface LineSessionOptions {
@@ -162,7 +163,8 @@ export class LineSession {
       if (typeof requestId === "string") failed = { ...failed, requestId };
       const flags = { ...inherited, ...parsed.globalFlags };
       const sources = await this.#readSettingSources(parsed, flags);
-      const globals = resolveSettings(globalSettings, sources);
+      const secret = readVariable(host.environment, SECRET_VARIABLE);
+      const globals = { ...resolveSettings(globalSettings, sources), secret };
       color = globals.color;
       tls = tlsFilesOf(globals);
       runsSql = startsSqlStore(parsed, sources);
@@ -197,8 +199,9 @@ export class LineSession {
       let report = await this.#addClockHint(toErrorReport(error, failed), { ...failed, tls });
       if (runsSql) report = { ...report, fix: report.fix.map(withSqlStore) };
       if (tls !== undefined) {
-        // Other commands use a client certificate, with which no node can start.
-        const flags = failed.name === "start" ? flagsOfTls(tls, host.files) : TLS_PLACEHOLDER;
+        // No node can start with a client certificate.
+        const suitsNode = failed.name === "start" || secretSourceOf(tls) !== undefined;
+        const flags = suitsNode ? flagsOfTls(tls, host.files) : TLS_PLACEHOLDER;
         report = { ...report, fix: report.fix.map((step) => withTlsFlags(step, flags)) };
       }
       const renderer = this.#renderer(color);

@@ -82,7 +82,7 @@ export class ApiPort implements Gateway {
       forwarders: new Forwarders(host.runtime, requests, host.port.connections)
         .withLinger(host.port.certificate),
       commandIds: new RequestIds(host.runtime.random),
-      tokens: this.#options.tokens === true ? this.#tokenVerifier(host) : null,
+      tokens: this.#acceptsTokens ? this.#tokenVerifier(host) : null,
       knownHosts: () => [
         this.#options.host,
         ...this.#options.allowedHosts ?? [],
@@ -114,6 +114,10 @@ export class ApiPort implements Gateway {
     for (const connection of this.#connections) connection.stop();
   }
 
+  get #acceptsTokens(): boolean {
+    return this.#options.tokens ?? this.#port.certificate?.isFromSecret ?? false;
+  }
+
   #tokenVerifier({ clock, logger, directory }: ServingNode): TokenVerifier {
     const { certificate } = this.#port;
     return new TokenVerifier({
@@ -140,7 +144,7 @@ export class ApiPort implements Gateway {
       served: this.#servedApi,
       sqlRoutes: this.#sqlRoutes,
       overLimitReason: connections.exceededLimit(stream),
-      acceptsTokens: this.#options.tokens === true,
+      acceptsTokens: this.#acceptsTokens,
       onSocketClosed: () => {
         this.#connections.delete(connection);
         memory.delete(connection);

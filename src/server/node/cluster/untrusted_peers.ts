@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { certificateFix } from "../../../base/security_advice.ts";
+import { certificateFix, SAME_SECRET_FIX } from "../../../base/security_advice.ts";
 import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isValidityCode } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";
@@ -49,12 +49,14 @@ export class UntrustedPeers {
       const last = this.#errors.get(id);
       // A date error is temporary, because the clock can be corrected or the certificate renewed.
       if (last === undefined || isValidityCode(last.reasonCode)) return false;
-      return isForming || last.reasonCode === "untrusted_authority";
+      return isForming || last.reasonCode === "untrusted_authority" ||
+        last.reasonCode === "wrong_secret";
     });
     if (!isFinal) return null;
+    const hasWrongSecret = this.#errors.get(peer)?.reasonCode === "wrong_secret";
     return new DeniedError(
       `This node and its peers do not trust each other's certificates: ${error.message}`,
-      { fix: [certificateFix(this.#nodeId)] },
+      { fix: [hasWrongSecret ? SAME_SECRET_FIX : certificateFix(this.#nodeId)] },
     );
   }
 }

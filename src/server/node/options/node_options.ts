@@ -58,12 +58,13 @@ export interface ApiOptions {
   /**
    * Additional host names that clients without TLS may use in a URL, such as the name of a load
    * balancer. IP addresses, `localhost`, `host` and the host names of the members are always
-   * allowed. Other names are rejected, to prevent DNS rebinding.
+   * allowed. Other names are rejected, to prevent DNS rebinding. A node with a cluster secret also
+   * lists these names in its certificate.
    */
   readonly allowedHosts?: readonly string[] | undefined;
   /**
    * Accepts the bearer tokens of `raft tls token` in place of a client certificate. Requires `tls`.
-   * Default: false.
+   * Default: true with a cluster secret, and otherwise false.
    */
   readonly tokens?: boolean | undefined;
 }
@@ -134,9 +135,9 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly otherAddresses?: readonly { readonly id?: NodeId; readonly address: Address }[];
   /**
-   * Enables mutual TLS. A node's certificate must have the common name `node-N`, where N is the
-   * node id, or be valid for the host in its address. Certificate files are reloaded when they
-   * change. Default: no encryption.
+   * Enables mutual TLS, usually with `{ secret }` or `{ secretFile }`. A certificate from your own
+   * CA must have the common name `node-N`, where N is the node id, or be valid for the host in its
+   * address. Files are reloaded when they change. Default: no encryption.
    */
   readonly tls?: TlsSource | undefined;
   /**

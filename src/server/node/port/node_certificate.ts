@@ -11,7 +11,7 @@ import {
   certificateFix,
   certificateRenewalFix,
 } from "../../../base/security_advice.ts";
-import { splitAddress } from "../../../base/address.ts";
+import { hostOf, splitAddress } from "../../../base/address.ts";
 import { DeniedError, errorMessage } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
@@ -23,7 +23,7 @@ import {
   isRenewalDue,
   validityProblem,
 } from "../../../core/transport/certificate_expiry.ts";
-import { Credentials, type TlsSource } from "../../../core/transport/credentials.ts";
+import { Credentials, hasSecret, type TlsSource } from "../../../core/transport/credentials.ts";
 import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
 import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
 import { RevocationListError } from "../../../core/transport/revocation_list.ts";
@@ -33,12 +33,20 @@ import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { TLS_REVOKED_FILE } from "../../../core/storage/directory/tls_settings_file.ts";
 import { TaskScope } from "../task_scope.ts";
+import { serverIssuer } from "./server_issuer.ts";
 
 export interface NodeCertificateOptions {
   readonly nodeId: NodeId;
   readonly tls: TlsSource;
   readonly tlsOptional?: boolean;
   readonly logger: Logger;
+  /** With a secret, the certificate lists the hosts of this option and the following ones. */
+  readonly advertise?: Address | undefined;
+  readonly listen?: { readonly host: string };
+  readonly etcd?: { readonly host: string } | undefined;
+  readonly api?:
+    | { readonly host: string; readonly allowedHosts?: readonly string[] | undefined }
+    | undefined;
 }
 
 export class NodeCertificate {
@@ -71,6 +79,7 @@ export class NodeCertificate {
         this.#checkSubject(facts);
         this.#checkDates(facts);
       },
+      issuer: serverIssuer(() => this.#hosts),
       isReloadedByOwner: true,
       logger: options.logger,
     });
@@ -89,7 +98,12 @@ export class NodeCertificate {
     return this.#credentials.current?.ca ?? "";
   }
 
-  /** False if the application passes the credentials as text. */
+  /** True if the node has issued its certificate from a cluster secret. */
+  get isFromSecret(): boolean {
+    return hasSecret(this.#options.tls);
+  }
+
+  /** False if the application passes the certificates as text. */
   get isFromFiles(): boolean {
     return !("ca" in this.#options.tls);
   }
@@ -136,8 +150,12 @@ export class NodeCertificate {
 
   /** Sets the advertised address. Throws a DeniedError if the certificate does not match it. */
   setAdvertised(address: Address): void {
+    const hasChanged = address !== this.#address;
     this.#address = address;
-    if (this.facts !== null) this.#checkSubject(this.facts);
+    if (this.facts === null) return;
+    this.#checkSubject(this.facts);
+    // A failure is logged, and the periodic reload tries again.
+    if (this.isFromSecret && hasChanged) this.#reloadCredentials().catch(() => {});
   }
 
   /**
@@ -257,10 +275,17 @@ export class NodeCertificate {
     return `expires in ${formatTimeLeft(leftMs)}, on ${formatUtcDate(expiresAtMs)}`;
   }
 
-  /** False if the advertised host is unknown or a wildcard, or if peers verify `serverName`. */
+  /** The hosts at which the node is reached. */
+  get #hosts(): string[] {
+    const { advertise = "", listen, api, etcd } = this.#options;
+    const listening = [listen, api, etcd].map((port) => port?.host ?? "");
+    return [hostOf(this.#address || advertise), ...listening, ...api?.allowedHosts ?? []];
+  }
+
+  /** False if the advertised host is unknown or a wildcard, or if peers verify another name. */
   get #isHostChecked(): boolean {
     const host = splitAddress(this.#address)?.host ?? "";
-    const isNamed = "serverName" in this.#options.tls;
+    const isNamed = "serverName" in this.#options.tls || this.isFromSecret;
     return !isNamed && !["", "0.0.0.0", "::"].includes(host);
   }
 

@@ -8,7 +8,7 @@ import { configurationJsonSchema } from "../../../core/config/configuration_file
 import { settings, text, toggle } from "../../../core/config/settings.ts";
 import { startSettings } from "../../../core/config/start_settings.ts";
 import { declareCommand } from "../command.ts";
-import { containsBackupKey } from "../../../base/without_tokens.ts";
+import { containsSecret } from "../../../base/without_tokens.ts";
 import { counted } from "../../../base/counted.ts";
 import { checkConfigurationFile, readConfigurationFile } from "../settings/read_configuration.ts";
 import { readVariable, type ResolvedField, resolveFields } from "../settings/resolve_settings.ts";
@@ -35,7 +35,7 @@ function displayedValue({ raw, source, field }: ResolvedField): string | null {
   // A URL with credentials is rejected when it is used, but the credentials are still secret.
   if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
   const text = typeof raw === "object" ? JSON.stringify(raw) : String(raw);
-  return containsBackupKey(text) ? "***" : text;
+  return containsSecret(text) ? "***" : text;
 }
 
 export const configShow = declareCommand({

@@ -14,13 +14,19 @@ import { SystemClock } from "../../../base/runtime/system_clock.ts";
 /** If endpoints give several reasons, the first one listed here wins. */
 const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
   ["tls_required", [
-    "connect with a client certificate: --tls-dir DIR or RAFT_TLS_DIR",
-    "if you have none, create one on the machine that has ca.key: raft tls client NAME --role ROLE",
+    "as an operator, set RAFT_SECRET to the cluster secret, or add --secret-file FILE",
+    "or connect with a client certificate from raft tls client: --tls-dir DIR or RAFT_TLS_DIR",
   ]],
   ["tls_unsupported", [
-    "omit --tls-dir and unset RAFT_TLS_DIR, or start the nodes with certificates: see raft help " +
-    "tls",
+    "connect without credentials: unset RAFT_SECRET, RAFT_SECRET_FILE and RAFT_TLS_DIR, and omit " +
+    "their flags",
+    "or start the nodes with the same credentials: see raft help secret",
     "check that the port does not belong to another program",
+  ]],
+  ["wrong_secret", [
+    "use this cluster's secret, or a credential that it has signed; raft tls check shows the id " +
+    "of your secret or certificate",
+    "check that the endpoint belongs to the intended cluster: -e HOST:PORT",
   ]],
   ["untrusted_authority", [
     "use a certificate from the cluster's certificate authority (CA); create it on the " +
@@ -29,15 +35,15 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
     "check DIR",
   ]],
   ["certificate_revoked", [
-    "issue a certificate with a new key on the machine that has ca.key: raft tls client NAME " +
-    "--renew, or for a node: raft tls issue ID --renew",
+    "issue a certificate with a new key, with the cluster secret or ca.key: raft tls client " +
+    "NAME --renew --new-key, or for a node: raft tls issue ID --renew --new-key",
   ]],
   ["certificate_not_yet_valid", [
     "compare the clocks of this machine and the node (date -u), and correct the wrong one",
   ]],
   ["authority_expired", [cliText(EXPIRED_AUTHORITY_FIX)]],
   ["certificate_expired", [
-    "renew the certificate on the machine that has ca.key: raft tls client NAME --renew, " +
+    "renew the certificate with the cluster secret or ca.key: raft tls client NAME --renew, " +
     "or for a node: raft tls issue ID --renew",
     "if the certificate should still be valid, a clock is wrong: run date -u here and on the node",
   ]],
@@ -46,7 +52,7 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
   ]],
 ];
 
-const DEFAULT_FIX = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
+const DEFAULT_FIX = "check the endpoint, node id, cluster name and credentials";
 
 export function denialAdvice(reasons: readonly (ReasonCode | undefined)[]): readonly string[] {
   const known = FIXES.find(([code]) => reasons.includes(code));

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { SECRET_VARIABLE } from "../../../base/secret_names.ts";
 import { globalSettings } from "../../../core/config/global_settings.ts";
 import {
   checkSettings,
@@ -147,7 +148,7 @@ export function checkArguments(
  * global setting without a trailing carriage return. Then variable_warnings.ts would find nothing.
  */
 export function mayNeedWarnings(environment: SettingSources["environment"]): boolean {
-  const known = fieldsOf(globalSettings).map((field) => field.environment);
+  const known = [SECRET_VARIABLE, ...fieldsOf(globalSettings).map((field) => field.environment)];
   return Object.keys(environment).some((name) =>
     name.startsWith("RAFT_") && (!known.includes(name) || environment[name]?.endsWith("\r"))
   );

@@ -12,6 +12,8 @@
  *
  * @module
  */
+import { ANY_NODE_HOST, isSecretAuthority } from "../../../secret_names.ts";
+import { commonNameOf } from "./peer_certificate.ts";
 import { Buffer } from "node:buffer";
 import { constants } from "node:crypto";
 import { isIP, type Socket } from "node:net";
@@ -208,7 +210,7 @@ export function tlsDialler(
   const secure: tls.ConnectionOptions = {
     ...secureOptions(options.tls),
     ...isIP(serverName) === 0 ? { servername: serverName } : {},
-    checkServerIdentity: (_, certificate) => tls.checkServerIdentity(serverName, certificate),
+    checkServerIdentity: (_, certificate) => checkServerHost(serverName, certificate),
     minVersion: MIN_VERSION,
     host,
     port,
@@ -230,6 +232,16 @@ export function tlsDialler(
   };
 }
 
+/**
+ * Returns an error unless the certificate is valid for the dialed host. If a cluster secret has
+ * signed it, the name that all nodes share replaces that host, so balancers and published ports
+ * work. This is safe, because only the holders of the secret have server certificates from its CA.
+ */
+function checkServerHost(dialed: string, certificate: tls.PeerCertificate): Error | undefined {
+  const isFromSecret = isSecretAuthority(commonNameOf({ ...certificate.issuer }));
+  return tls.checkServerIdentity(isFromSecret ? ANY_NODE_HOST : dialed, certificate);
+}
+
 function verifySocketPeer(
   socket: tls.TLSSocket,
   options: Pick<TlsHandshakeOutcome, keyof TrustSettings | "side" | "host">,
@@ -238,7 +250,7 @@ function verifySocketPeer(
   const { host } = options;
   const peerChain = socket.getPeerCertificate(true);
   // Check the host again, because Bun 1.2 reports a certificate for another host as authorized.
-  const mismatch = authorized && host !== undefined && tls.checkServerIdentity(host, peerChain);
+  const mismatch = authorized && host !== undefined && checkServerHost(host, peerChain);
   const error = mismatch || authorizationError;
   return checkHandshake({
     ...options,

@@ -11,6 +11,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { RefusalCode } from "../../../reason_codes.ts";
+import { isSecretAuthority } from "../../../secret_names.ts";
 import type { PeerCertificate } from "../../runtime.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
@@ -160,8 +161,14 @@ function rejectionReason(
     ];
   }
   if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verifyError)) {
-    const text = `comes from "${commonNameOf(shown.issuer)}", which is none of the trusted ` +
-      `authorities; ${issuerAdvice(chain, authorities)}`;
+    const issuer = commonNameOf(shown.issuer);
+    const trusted = authorities.map(({ subject }) => /^CN=(.*)$/m.exec(subject)?.[1] ?? subject);
+    if ([issuer, ...trusted].some(isSecretAuthority)) {
+      const expected = trusted.map((name) => `"${name}"`).join(" or ");
+      return [`comes from "${issuer}", but the other side expects ${expected}`, "wrong_secret"];
+    }
+    const text = `comes from "${issuer}", which is none of the trusted authorities; ` +
+      issuerAdvice(chain, authorities);
     return [text, "untrusted_authority"];
   }
   const text = `was rejected (${verifyError})`;

@@ -4,35 +4,11 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
-import { RefusedError } from "../../../../base/errors.ts";
-import { parentDirectory } from "../../../../base/runtime/file_path.ts";
-import { FileError, type FileSystem } from "../../../../base/runtime/runtime.ts";
 import { keyFile, settings } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { syncFile } from "../../../../core/storage/sync_file.ts";
 import { keyIdOf } from "../../../../server/backup/backup_keys.ts";
 import { declareCommand } from "../../command.ts";
-
-/** Only the owner can read a file that the runtime creates. */
-async function createKeyFile(files: FileSystem, path: string, text: string): Promise<void> {
-  const file = await files.open(path, "create").catch((error) => {
-    if (!(error instanceof FileError && error.code === "EEXIST")) throw error;
-    const why = ["existing backups may need the keys in that file"];
-    throw new RefusedError(`"${path}" already exists: nothing was written`, why, {
-      fix: ["choose another file name"],
-    });
-  });
-  try {
-    file.write([new TextEncoder().encode(text)], 0);
-    await syncFile(file);
-  } catch (error) {
-    await files.remove(path).catch(() => {});
-    throw error;
-  } finally {
-    await file.close();
-  }
-  await files.syncDirectory(parentDirectory(path));
-}
+import { createKeyFile } from "../../key_file_writer.ts";
 
 export const backupKeygen = declareCommand({
   name: "backup keygen",
@@ -61,7 +37,8 @@ export const backupKeygen = declareCommand({
       `# key id: ${keyId}`,
       identity,
     ];
-    await createKeyFile(files, file, `${lines.join("\n")}\n`);
+    const why = "existing backups may need the keys in that file";
+    await createKeyFile(files, file, { text: `${lines.join("\n")}\n`, why });
     context.warn(
       "warning: nothing can be restored without the key: store a copy outside the cluster and " +
         "outside the backup destination",

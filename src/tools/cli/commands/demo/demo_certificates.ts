@@ -25,7 +25,7 @@ export async function makeDemoCertificates(
   },
 ): Promise<string> {
   const { writeAuthority, writeCertificate } = await import("../tls/issued_files.ts");
-  const order = { renew: false, command: "raft demo", nowMs, validMs: VALID_MS };
+  const order = { renew: false, command: "raft demo", secret: null, nowMs, validMs: VALID_MS };
   await writeAuthority(files, "demo", { ...order, out: path });
   for (let id = 1; id <= nodeCount; id += 1) {
     const out = nodeTlsDirectory(path, id);

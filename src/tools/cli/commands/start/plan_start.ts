@@ -154,7 +154,7 @@ function commonOptions(
   const tls = tlsFilesOf(context.globals);
   if (values.apiTokens && values.api !== undefined && tls === undefined) {
     throw new UsageError("Cannot use --api-tokens without TLS: a token requires HTTPS", {
-      fix: ["add --tls-dir DIR, or omit --api-tokens"],
+      fix: ["give the node a cluster secret or --tls-dir DIR, or omit --api-tokens"],
     });
   }
   const requiresTls = tls !== undefined && !values.tlsOptional;
@@ -173,7 +173,8 @@ function commonOptions(
     api: values.api === undefined ? undefined : {
       ...parseAddress(values.api),
       allowedHosts: values.apiAllowHost,
-      tokens: values.apiTokens,
+      // Without the flag, the node decides by its credentials.
+      tokens: values.apiTokens || undefined,
     },
     etcd: values.etcd === undefined ? undefined : {
       ...parseAddress(values.etcd),

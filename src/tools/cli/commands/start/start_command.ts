@@ -17,7 +17,7 @@ import { readConfigurationFile } from "../../settings/read_configuration.ts";
 import { type ConfigurationFile, resolveSettings } from "../../settings/resolve_settings.ts";
 import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
-import { tlsFilesOf } from "../../tls_flags.ts";
+import { hasCertificateFlag, secretSourceOf, tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
 
 /** The time allowed to flush responses and log lines after the node has stopped. */
@@ -130,7 +130,7 @@ async function openMonitor(
   }
   const tls = httpTls ? tlsFilesOf(globals) : undefined;
   if (httpTls && tls === undefined) {
-    throw new UsageError("Cannot use --http-tls without a certificate: add --tls-dir DIR");
+    throw new UsageError("Cannot use --http-tls without a cluster secret or --tls-dir DIR");
   }
   return await RaftMonitor.open({
     runtime: await runtime(),
@@ -158,6 +158,17 @@ async function createNodeRuntime(
   if (!stopWithInput) return { runtime: await runtime() };
   const { attachParent: heedParent } = await import("../demo/control_channel.ts");
   return heedParent(host.standardInput, await runtime());
+}
+
+/** A client prefers the certificate, but a node that guessed wrongly would be cut off from its peers. */
+function checkOneCredential({ globals }: CommandContext): void {
+  if (secretSourceOf(globals) === undefined || !hasCertificateFlag(globals)) return;
+  throw new UsageError("Cannot start a node with both a cluster secret and certificate files", {
+    fix: [
+      "to use the secret, remove --tls-dir, --tls-ca, --tls-cert, --tls-key and their variables",
+      "to use the certificates, unset RAFT_SECRET and RAFT_SECRET_FILE, and remove --secret-file",
+    ],
+  });
 }
 
 export const start = declareCommand({
@@ -218,6 +229,7 @@ export const start = declareCommand({
   options: startSettings,
   async run(context, { options: values }) {
     hasFixedId(values);
+    checkOneCredential(context);
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
     warnOfOverriddenFile(context, logger);

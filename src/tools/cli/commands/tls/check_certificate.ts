@@ -12,7 +12,12 @@ import {
   formatUtcDate,
   isRenewalDue,
 } from "../../../../core/transport/certificate_expiry.ts";
-import { hostNamedBy, hostProblem, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
+import {
+  hostNamedBy,
+  hostProblem,
+  isForAnyNode,
+  nodeNamedBy,
+} from "../../../../core/transport/node_identity.ts";
 import type { Address } from "../../../../base/types.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -46,13 +51,16 @@ function describeHolder(certificate: Certificate): string {
   const cluster = organization === "" ? "" : ` of "${organization}"`;
   const forHosts = hosts.length === 0 ? "" : ` for ${hosts.join(", ")}`;
   if (id !== null) return `node ${id}${cluster}${forHosts}`;
-  if (hostNamedBy(certificate) !== null) return `any node${cluster}${forHosts}`;
+  if (isForAnyNode(certificate) || hostNamedBy(certificate) !== null) {
+    return `any node${cluster}${forHosts}`;
+  }
   const role = roleOf(certificate) ?? "no role";
   const orNode = isForServers && hosts.length > 0 ? `; also valid as a node${forHosts}` : "";
   return `client "${commonName}"${cluster}, ${role}${orNode}`;
 }
 
 function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
+  if (new Date(expiresAtMs).getUTCFullYear() === 9999) return "never expires";
   return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${formatUtcDate(expiresAtMs)}`;
 }
 
@@ -92,7 +100,9 @@ function checkUsage(
 ): CheckResult[] {
   const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
-  const hostFault = address === undefined ? null : hostProblem(certificate, address);
+  const hostFault = address === undefined || isForAnyNode(certificate)
+    ? null
+    : hostProblem(certificate, address);
   const kind = describeKey(certificate);
   const { modulusLength = RSA_BITS_MIN } = certificate.keyAlgorithm;
   const purposes = isNode ? "serverAuth and clientAuth" : "clientAuth";

@@ -12,6 +12,7 @@ import { fetchServerChain } from "../../../../base/runtime/shared/tls/served_cer
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import {
   Credentials,
+  hasSecret,
   revocationListPath,
   type TlsFiles,
 } from "../../../../core/transport/credentials.ts";
@@ -47,8 +48,9 @@ export class CredentialChecks {
     this.#nowMs = nowMs;
   }
 
-  /** Checks the files given by the TLS flags. */
+  /** Checks the secret, or the files given by the TLS flags. */
   async checkFlags(files: TlsFiles): Promise<void> {
+    if (hasSecret(files)) return await this.#checkSecret(files);
     const { directory = ".", caFile, certificateFile, keyFile } = files;
     if (certificateFile === undefined || keyFile === undefined) {
       return await this.checkDirectory(directory, files).catch((error) =>
@@ -73,6 +75,18 @@ export class CredentialChecks {
     if (names.includes("ca.key") && authorities !== null) {
       await this.#checkKey(`${directory}/ca.key`, authorities, "ca.crt");
     }
+  }
+
+  async #checkSecret(source: TlsFiles): Promise<void> {
+    const { secretFile } = source;
+    try {
+      const { ca } = await this.#loadClientCredentials(source);
+      const names = parseCertificates(ca).map(({ commonName }) => `"${commonName}"`);
+      this.results.push(ok("secret", `valid; trusts ${names.join(" and ")}`));
+    } catch (error) {
+      return this.#recordFileError("secret", error);
+    }
+    if (secretFile !== undefined) await this.#checkKeyPermissions(secretFile);
   }
 
   async #checkRevocationList(files: TlsFiles): Promise<void> {
@@ -142,24 +156,24 @@ export class CredentialChecks {
   ): Promise<void> {
     const timeoutMs = this.#context.remainingMs();
     let served: Uint8Array[];
+    // The file checks report unusable credentials.
+    const clientTls = files ? await this.#loadClientCredentials(files).catch(() => null) : null;
     try {
-      const clientTls = files === undefined ? null : await this.#readClientCredentials(files);
       served = await fetchServerChain({ ...address, timeoutMs, clientTls });
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error;
       const isPlain = error.code === "ETLSPLAIN";
       const fix = isPlain
-        ? "start the node with --tls-dir DIR"
+        ? "start the node with a cluster secret or --tls-dir DIR"
         : "check the address, and that the node is running";
       const exit = isPlain ? ExitCode.denied : ExitCode.unreachable;
       this.results.push(problem(name, { message: error.message, fix: [fix], exit }));
       return;
     }
     const presented = served.map((content) => new Certificate(new Uint8Array(content).buffer));
-    const ca = caFilePath(files);
-    const trusted = ca === null
-      ? null
-      : await this.#readPemFile(ca, "certificate", parseCertificates);
+    const trusted = hasSecret(files)
+      ? clientTls && parseCertificates(clientTls.ca)
+      : await this.#readCaFile(files);
     const options = {
       name,
       nowMs: this.#nowMs,
@@ -170,11 +184,14 @@ export class CredentialChecks {
     this.#checkRevoked(name, presented[0]!);
   }
 
-  /** Returns null if the client's credentials are unusable, because the file checks report that. */
-  async #readClientCredentials(source: TlsFiles): Promise<TlsOptions | null> {
+  async #readCaFile(files: TlsFiles | undefined): Promise<Certificate[] | null> {
+    const ca = caFilePath(files);
+    return ca === null ? null : await this.#readPemFile(ca, "certificate", parseCertificates);
+  }
+
+  async #loadClientCredentials(source: TlsFiles): Promise<TlsOptions> {
     const runtime = await this.#context.runtime();
-    const credentials = new Credentials(source, { ...runtime, holder: "client" });
-    return await credentials.reloadOrCurrent().catch(() => null);
+    return await new Credentials(source, { ...runtime, holder: "client" }).reloadOrCurrent();
   }
 
   async #readPemFile<T>(

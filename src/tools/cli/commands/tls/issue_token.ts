@@ -1,21 +1,20 @@
 /**
- * Issues a bearer token for the HTTP API, with the key of a CA.
+ * Issues a bearer token for the HTTP API, with the key of a CA or a cluster secret.
  *
  * @module
  */
 import { randomHexId } from "../../../../base/runtime/runtime.ts";
+import { CLUSTER_DEFAULT } from "../../../../base/types.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { Caller } from "../../../../core/wire/messages/hello.ts";
 import { signToken } from "../../../../server/gateways/api/bearer_token.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pemOfKey } from "../../../../core/x509/issue_certificate.ts";
-import { NO_ROLE_NOTE, readValidAuthority } from "./issued_files.ts";
+import { readValidAuthority, type Signer } from "./issued_files.ts";
 
-interface TokenRequest extends Caller {
-  /** The directory of the CA. */
-  readonly ca: string;
-  /** Default: the cluster that the CA names. */
+interface TokenRequest extends Caller, Signer {
+  /** Default: the cluster that the CA names, or for a secret the global setting. */
   readonly cluster: string | undefined;
   readonly validMs: number;
 }
@@ -25,13 +24,12 @@ export async function issueToken(
   context: CommandContext,
   request: TokenRequest,
 ): Promise<CommandResult> {
-  const { name, ca, validMs } = request;
-  // As in a certificate, these names restrict the client.
-  const role = request.role ?? (name === "reader" || name === "writer" ? name : null);
+  const { name, role, ca, secret, validMs } = request;
   const { clock, random } = await context.runtime();
   const nowMs = clock.wallMs();
-  const { certificate, key } = await readValidAuthority(context.host.files, ca, nowMs);
-  const cluster = request.cluster ?? certificate.organization;
+  const { certificate, key } = await readValidAuthority(context.host.files, request, nowMs);
+  const cluster = request.cluster ??
+    (secret === null ? certificate.organization : context.globals.cluster ?? CLUSTER_DEFAULT);
   if (cluster === "") {
     throw new UsageError(`The CA certificate in "${ca}" contains no cluster name`, {
       fix: ["add --cluster NAME"],
@@ -54,7 +52,6 @@ export async function issueToken(
   return {
     document: { token, id, name, cluster, role, expires },
     text: `${token}\n`,
-    warnings: role === null ? [NO_ROLE_NOTE] : [],
     notes: [
       `token for ${name} of cluster ${cluster}, valid until ${expires}`,
       `to revoke it: raft tls revoke ${id}`,

@@ -14,6 +14,8 @@ import {
 } from "../../../../base/runtime/shared/tls/private_key.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
 import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
+import type { SecretCredentials } from "../../../../core/transport/cluster_secret.ts";
+import { authorityOfSecret } from "../../../../core/x509/secret_issuer.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -22,21 +24,25 @@ import {
   type Authority,
   createAuthority,
   issueCertificate,
+  LOCAL_HOSTS,
   newPrivateKey,
   renewAuthority,
   type Validity,
 } from "../../../../core/x509/issue_certificate.ts";
+import { missingRoleError } from "./client_role.ts";
 import { mergedListText, readIfExists, readRevocations } from "./revocation_files.ts";
-
-export const NO_ROLE_NOTE = "warning: this credential has no role, so it administers a SQL or " +
-  "typed cluster; for an application, use --role reader or --role writer";
-
-/** Added to every node certificate, so that the node is reachable from its own host. */
-const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 export interface IssueOptions extends Validity {
   readonly out: string;
   readonly renew: boolean;
+}
+
+/** The CA that signs a credential. */
+export interface Signer {
+  /** The directory of the CA. With a secret, it only holds the issued certificates. */
+  readonly ca: string;
+  /** If set, this secret signs. */
+  readonly secret: SecretCredentials | null;
 }
 
 /** On renewal, omitted fields are copied from the previous certificate. */
@@ -101,7 +107,10 @@ async function readAuthority(
     throw new CommandFailure(`Cannot find a certificate authority in "${directory}"`, {
       exit: ExitCode.notFound,
       why: [`"${content === null ? certificatePath : keyPath}" does not exist`],
-      fix: ["create one: raft tls ca", "or pass the directory that contains it"],
+      fix: [
+        "for a client of a cluster with a secret, set RAFT_SECRET or add --secret-file FILE",
+        "for your own CA, pass the directory that contains it, or create one: raft tls ca",
+      ],
     });
   }
   const key = parseKeyFile(keyContent, keyPath);
@@ -117,12 +126,13 @@ async function readAuthority(
   );
 }
 
-/** Like `readAuthority`, but rejects an expired CA. */
+/** Returns the CA of the secret or of the directory. Rejects an expired CA. */
 export async function readValidAuthority(
   files: UserFiles,
-  ca: string,
+  { ca, secret }: Signer,
   nowMs: number,
 ): ReturnType<typeof readAuthority> {
+  if (secret !== null) return authorityOfSecret(secret);
   const authority = await readAuthority(files, ca);
   if (authority.certificate.expiresAtMs > nowMs) return authority;
   throw new CommandFailure(`The certificate authority in "${ca}" has expired`, {
@@ -144,7 +154,10 @@ async function updatedCaBundle(
   const content = await readIfExists(files, path);
   if (content === null) return wanted;
   const before = parseCertificateFile(content, path);
-  if (wanted.every((one) => before.some(({ pem }) => pem === one.pem))) return null;
+  // The certificate of a secret's CA has another serial number and signature each time.
+  const isListed = ({ publicKey, expiresAtMs }: Certificate): boolean =>
+    before.some((one) => one.hasKey(publicKey) && one.expiresAtMs === expiresAtMs);
+  if (wanted.every(isListed)) return null;
   if (renew) {
     const isReplaced = (one: Certificate) => wanted.some((other) => other.hasKey(one.publicKey));
     return [...wanted, ...before.filter((one) => !isReplaced(one))];
@@ -188,12 +201,12 @@ export async function writeAuthority(
 /** Issues or renews the certificate of a node or a client, and writes its files. */
 export async function writeCertificate(
   files: UserFiles,
-  { ca, ...options }: IssueOptions & { readonly ca: string },
+  { ca, secret, ...options }: IssueOptions & Signer,
   holder: CertificateHolder,
 ): Promise<CommandResult> {
   const { out } = options;
   const { kind, name, newKey } = holder;
-  const authority = await readValidAuthority(files, ca, options.nowMs);
+  const authority = await readValidAuthority(files, { ca, secret }, options.nowMs);
   const authorityEndsMs = authority.certificate.expiresAtMs;
   const trusted = await updatedCaBundle(files, authority.trusted, options);
   const [before] = await readCertificatesToRenew(files, kind, options) ?? [];
@@ -207,13 +220,18 @@ export async function writeCertificate(
       },
     );
   }
+  const keepsRole = before !== undefined && roleOf(before) !== null;
+  if (kind === "client" && holder.role === undefined && !keepsRole) throw missingRoleError();
   const [listed, revoked] = [await readRevocations(files, out), await readRevocations(files, ca)];
   const isRevoked = before?.ids.some((id) => listed.has(id) || revoked.has(id)) ?? false;
   const key = before === undefined || newKey || isRevoked ? await newPrivateKey() : null;
   const certificate = await issueCertificate(authority, {
     ...options,
     name,
-    cluster: holder.cluster ?? before?.organization ?? authority.certificate.organization,
+    // Every cluster with the same secret trusts the certificate, so it must name none.
+    cluster: secret !== null
+      ? ""
+      : holder.cluster ?? before?.organization ?? authority.certificate.organization,
     organizationalUnits: holder.role === undefined ? before?.units ?? [] : [holder.role],
     hosts: kind === "client"
       ? []
@@ -237,7 +255,6 @@ export async function writeCertificate(
   }
   const { id } = certificate;
   const warnings: string[] = [];
-  if (kind === "client" && roleOf(certificate) === null) warnings.push(NO_ROLE_NOTE);
   if (isRevoked) {
     warnings.push(
       `the previous certificate is revoked, so a new key was created: copy ${kind}.key too`,
@@ -266,6 +283,7 @@ function issuedCertificateResult(
 ): CommandResult {
   const { commonName, organization, units, hosts, expiresAtMs } = certificate;
   const expires = new Date(expiresAtMs).toISOString();
+  const ofCluster = organization === "" ? "" : ` of cluster ${organization}`;
   return {
     document: {
       name: commonName,
@@ -276,6 +294,6 @@ function issuedCertificateResult(
       directory: out,
       files: written,
     },
-    text: [`${out}: ${commonName} of cluster ${organization}, valid until ${expires.slice(0, 10)}`],
+    text: [`${out}: ${commonName}${ofCluster}, valid until ${expires.slice(0, 10)}`],
   };
 }

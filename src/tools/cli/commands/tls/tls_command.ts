@@ -6,7 +6,6 @@
  */
 import { splitAddress } from "../../../../base/address.ts";
 import {
-  choice,
   duration,
   hostList,
   integer,
@@ -23,8 +22,9 @@ import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_i
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { clientRole, missingRoleError } from "./client_role.ts";
 import type { CredentialChecks } from "./credential_checks.ts";
-import type { CertificateHolder, IssueOptions } from "./issued_files.ts";
+import type { CertificateHolder, IssueOptions, Signer } from "./issued_files.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 const DAY_MS = 86_400_000;
@@ -83,15 +83,15 @@ async function issueOptions(
 /** `usage` is the command to suggest for using the certificate, without `--tls-dir`. */
 async function issueHolderCertificate(
   context: CommandContext,
-  options: SettingValues<typeof issueSettings>,
+  options: SettingValues<typeof issueSettings> & Partial<Signer>,
   { usage, folder, ...holder }: Omit<CertificateHolder, "newKey"> & {
     usage: string;
     folder: string;
   },
 ): Promise<CommandResult> {
-  const { ca, out = `${ca}/${folder}`, newKey, cluster } = options;
+  const { ca, secret = null, out = `${ca}/${folder}`, newKey, cluster } = options;
   const { writeCertificate } = await import("./issued_files.ts");
-  const issue = { ...await issueOptions(context, { ...options, out }), ca };
+  const issue = { ...await issueOptions(context, { ...options, out }), ca, secret };
   const result = await writeCertificate(context.host.files, issue, { ...holder, cluster, newKey });
   const use = `use it: ${usage} --tls-dir ${out}${holder.kind === "node" ? " …" : ""}`;
   return { ...result, notes: [...result.notes ?? [], use] };
@@ -206,9 +206,18 @@ export const tlsHost = declareCommand({
   },
 });
 
-const clientRole = optional(
-  choice(["reader", "writer", "operator"], { summary: "The permissions of the client" }),
-);
+const clientCa = optional(text({
+  placeholder: "DIR",
+  summary: "Sign with ca.crt and ca.key in this directory",
+  defaultNote: `the cluster secret if one is set, and otherwise ${DIRECTORY_DEFAULT}`,
+}));
+
+/** `--ca` overrides the cluster secret. */
+async function clientSigner(context: CommandContext, ca: string | undefined): Promise<Signer> {
+  if (ca !== undefined) return { ca, secret: null };
+  const { readSecret } = await import("../../read_secret.ts");
+  return { ca: DIRECTORY_DEFAULT, secret: await readSecret(context) };
+}
 
 function checkClientName(name: string): void {
   checkNameLength(name, "the name of a client");
@@ -232,10 +241,8 @@ export const tlsClient = declareCommand({
   summary: "Issue a certificate for a client",
   description: "Writes a directory for --tls-dir or RAFT_TLS_DIR, with ca.crt, client.crt and " +
     "client.key. NAME identifies the client in access rules and logs.\n\n" +
-    "A reader can read, a writer can also write, and an operator can do everything. A client " +
-    "without a role can do everything except change the access rules, as long as the cluster " +
-    "has no such rules. Only keys and SQL have access rules, so a client without a role " +
-    "administers a cluster with a custom state machine.\n\n" +
+    "A reader can read, a writer can also write, and an operator can do everything.\n\n" +
+    "The cluster secret or your own CA signs the certificate. " +
     "--renew keeps the role and the key.",
   examples: {
     "raft tls client alice --role operator": "issue a certificate with full access, in tls/alice",
@@ -245,9 +252,11 @@ export const tlsClient = declareCommand({
   options: settings({
     role: clientRole,
     ...issueSettings,
+    ca: clientCa,
   }),
   async run(context, { arguments: { name }, options }) {
     const { out, role } = options;
+    if (role === undefined && !options.renew) throw missingRoleError();
     checkClientName(name);
     const { roleOf } = await import("../../../../server/node/clients/caller.ts");
     if (role !== undefined && roleOf({ commonName: name, units: [role] }) !== role) {
@@ -260,7 +269,8 @@ export const tlsClient = declareCommand({
       throw new UsageError(`Cannot use "${name}" as a directory name`, { fix: ["add --out DIR"] });
     }
     const usage = "raft status";
-    return await issueHolderCertificate(context, options, {
+    const signer = await clientSigner(context, options.ca);
+    return await issueHolderCertificate(context, { ...options, ...signer }, {
       name,
       kind: "client",
       role,
@@ -273,10 +283,11 @@ export const tlsClient = declareCommand({
 export const tlsToken = declareCommand({
   name: "tls token",
   summary: "Issue a bearer token for the HTTP API",
-  description: "Prints a token that nodes with --api-tokens accept over HTTPS in place of a " +
-    "client certificate. NAME and the role have the same meaning as for raft tls client. A " +
-    "token without a role administers a cluster with a custom state machine.\n\n" +
-    "The token is signed with ca.key, and is valid only for one cluster name. It is not stored. " +
+  description: "Prints a token that nodes accept over HTTPS in place of a client certificate. " +
+    "Nodes with your own CA need --api-tokens for that. NAME and the role have the same meaning " +
+    "as for raft tls client.\n\n" +
+    "The cluster secret or your own CA signs the token. It is valid only for one cluster name, " +
+    "and is not stored. " +
     "To revoke it, pass the token or its id to raft tls revoke.",
   examples: {
     "raft tls token ci --role writer": "issue a token that can read and write for 30 days",
@@ -285,15 +296,23 @@ export const tlsToken = declareCommand({
   arguments: settings({ name: text({ placeholder: "NAME", summary: "The name of the client" }) }),
   options: settings({
     role: clientRole,
-    ca: issueSettings.ca,
-    cluster: issueSettings.cluster,
+    ca: clientCa,
+    cluster: optional(text({
+      placeholder: "NAME",
+      summary: "The cluster that accepts the token",
+      defaultNote: `with a secret, RAFT_CLUSTER or ${CLUSTER_DEFAULT}; otherwise that of the CA`,
+    })),
     valid: duration({ summary: "How long the token is valid", defaultText: "30d", min: 1_000 }),
   }),
-  async run(context, { arguments: { name }, options: { ca, cluster, role = null, valid } }) {
+  async run(context, { arguments: { name }, options: { ca, cluster, role, valid } }) {
+    if (role === undefined) throw missingRoleError();
     checkClientName(name);
-    if (name === "") throw new UsageError("The name is empty", { fix: ["raft tls token NAME"] });
+    if (name === "") {
+      throw new UsageError("The name is empty", { fix: ["raft tls token NAME --role ROLE"] });
+    }
     const { issueToken } = await import("./issue_token.ts");
-    return await issueToken(context, { name, role, ca, cluster, validMs: valid });
+    const signer = await clientSigner(context, ca);
+    return await issueToken(context, { name, role, ...signer, cluster, validMs: valid });
   },
 });
 
