@@ -28,6 +28,8 @@ export type RefusalCode =
   | "certificate_revoked"
   /** A CA certificate has expired. */
   | "authority_expired"
+  /** The node has no credentials, and the client runs as another user of the same machine. */
+  | "other_user"
   /** The node is uninitialized: it has no node id yet. */
   | "uninitialized"
   /** Several clusters share the port, and the requested cluster is not among them. */

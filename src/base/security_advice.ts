@@ -71,6 +71,15 @@ export const EXPIRED_AUTHORITY_FIX: Words = cliOnlyAdvice(
 export const AUTHORITY_RENEWAL_FIX =
   'renew it, and copy it to every node and client: "raft tls ca --renew"';
 
+/** The rejection message for a local client that runs as another user and has no credential. */
+export const OTHER_USER = "without credentials, only the user who started this process and root " +
+  "may connect";
+
+/** Advice for a client that gets `OTHER_USER` from a node. */
+export const OTHER_USER_FIX =
+  "connect as that user, or start the node with a secret (raft secret " +
+  "new, RAFT_SECRET), or with --insecure to admit every user";
+
 /** The rejection message for a peer that connects with TLS to a node without TLS. */
 export const NO_TLS = "this node does not use TLS: connect without a secret or certificate, or " +
   "give the node one (RAFT_SECRET, --tls-dir, option tls)";

@@ -231,6 +231,13 @@ export interface ListenOptions {
   readonly tls?: TlsOptions;
   /** If true, a TLS listener also accepts plaintext connections. Their `certificate` is null. */
   readonly isTlsOptional?: boolean;
+  /**
+   * Refuses plaintext connections from local users other than this process's user and root. Only Bun
+   * on Linux has this check. It calls `onUnsupported` if the kernel cannot name a client's user.
+   *
+   * @ignore
+   */
+  readonly ownUserOnly?: { readonly onUnsupported: () => void } | undefined;
   /** Called for each TLS connection. Returns the ALPN protocol names, in order of preference. */
   readonly protocols?: () => readonly string[];
   /**
@@ -243,7 +250,7 @@ export interface ListenOptions {
   /** Encodes the message for a connection that is rejected for a TLS reason. */
   readonly refusal?: RefusalWriter;
   /**
-   * An alternative to `refusal` for a TLS listener. If true, data from rejected connections is
+   * An alternative to `refusal`. If true, data from rejected connections is
    * delivered like any other data, so that the handler can respond with the reason.
    *
    * **Warning:** The handler must check {@linkcode ByteStream.refusal} before it acts on any

@@ -399,7 +399,7 @@ const configurableSettings = configurable({
     defaultNote: "disabled",
   })),
   apiAllowHost: optional(nameList({
-    summary: "With --api: further host names under which clients reach the node, such as the " +
+    summary: "Further host names under which clients reach --api, --etcd or --http, such as the " +
       "name of a load balancer. A node with a secret lists them in its certificate",
     defaultNote: "IP addresses, localhost and the members' names",
   })),
@@ -430,8 +430,8 @@ const configurableSettings = configurable({
       "Use it while you secure a running cluster. On a network address, it needs --insecure",
   }),
   insecure: toggle({
-    summary: "Run without a secret or certificates on a network address. Anyone who can reach " +
-      "the node has full access",
+    summary: "Without a secret or certificates: listen on network addresses, and admit other " +
+      "users of this machine. Anyone who can reach the node has full access",
   }),
   httpToken: optional(text({
     placeholder: "FILE",

@@ -68,8 +68,11 @@ export interface DiscoverySettings {
   readonly joinsAs: "addSpare" | "addLearner" | "addWitness";
 }
 
-export interface AutopilotOptions
-  extends Pick<NodeOptions, "dataPath" | "listen" | "tls" | "tlsOptional" | "segmentBytes"> {
+export interface AutopilotOptions extends
+  Pick<
+    NodeOptions,
+    "dataPath" | "listen" | "tls" | "tlsOptional" | "ownUserOnly" | "segmentBytes"
+  > {
   readonly runtime: Runtime;
   readonly logger: Logger;
   readonly clusterName: string;

@@ -14,6 +14,7 @@ import type { Address } from "../../base/types.ts";
 import { knownOptions } from "../../client/known_options.ts";
 import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
+import { checkAllowedHosts } from "../node/options/check_options.ts";
 import { isOnNetwork } from "../node/options/open_ports.ts";
 import { PLAIN_TOKEN_FIX } from "../pages/page_advice.ts";
 import { serverIssuer } from "../node/port/server_issuer.ts";
@@ -50,6 +51,12 @@ export interface RaftMonitorOptions {
   readonly tls?: TlsSource | undefined;
   /** Allows `token` without `tls` if `listen` is not a loopback address. Default: false. */
   readonly insecure?: boolean | undefined;
+  /**
+   * Additional host names that a URL may use if `listen` is a loopback address and there is no
+   * `tls`, such as the name of a reverse proxy. IP addresses, `localhost` and the host names of the
+   * members are always allowed. Other names are rejected, to prevent DNS rebinding.
+   */
+  readonly allowedHosts?: readonly string[] | undefined;
   /** Receives the log messages of the HTTP server. Default: nothing is logged. */
   readonly logger?: Logger | undefined;
   /** Provides the network and the clock. Default: the current JavaScript runtime. */
@@ -70,7 +77,7 @@ export interface RaftMonitorOptions {
 
 const NAMES = [
   ...["listen", "basePath", "token", "data", "tls", "insecure", "logger", "runtime"],
-  ...["tokenName", "usage"],
+  ...["allowedHosts", "tokenName", "usage"],
 ];
 
 export let pagesOf: (monitor: RaftMonitor) => HttpPages;
@@ -138,6 +145,7 @@ export class RaftMonitor {
       listen,
       basePath: basePath.replace(/\/+$/, ""),
       readToken: token === undefined ? null : readToken,
+      allowedHosts: options.allowedHosts ?? [],
       data: options.data === true,
       tokenName: options.tokenName ?? "token",
       tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger, issuer }),
@@ -184,6 +192,7 @@ function checkMonitorOptions(options: RaftMonitorOptions): void {
   if (typeof token !== "string" && typeof token !== "function") {
     throw new InvalidRequestError("Cannot use token: expected a string or a function");
   }
+  checkAllowedHosts("allowedHosts", options.allowedHosts);
   if (typeof data !== "boolean") throw invalidArgument("data", data, "true or false");
   if (data && options.token === undefined) {
     throw new InvalidRequestError("Cannot use data without token: anonymous visitors see no data");

@@ -127,6 +127,7 @@ export async function supervise(
     listen,
     tls,
     tlsOptional,
+    ownUserOnly: base.ownUserOnly,
     ...(segmentBytes !== undefined && { segmentBytes }),
     signal: stopping,
     canSelfRepair: options.selfRepair === true,

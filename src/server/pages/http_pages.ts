@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { hostOf } from "../../base/address.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { parseAddress } from "../../core/config/address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
@@ -59,6 +60,8 @@ export interface HttpPagesOptions {
   readonly listen: Address | undefined;
   readonly basePath: string;
   readonly readToken: (() => Promise<Uint8Array>) | null;
+  /** See `RaftMonitorOptions.allowedHosts`. */
+  readonly allowedHosts: readonly string[];
   /** See `RaftMonitorOptions.data`. */
   readonly data: boolean;
   /** The name of the token in error messages. */
@@ -117,11 +120,14 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   });
   const respond = async (path: string, request: PageRequest): Promise<Page> =>
     await browserPages.respond(path, request) ?? await pages.respond(path, request);
+  const members = (): Address[] => node?.readings().status.members.map((one) => one.address) ?? [];
+  const knownHosts =
+    (): string[] => [...options.allowedHosts, ...[listen!, ...members()].map(hostOf)];
   const server = listen === undefined ? null : await NamedListener.open(parseAddress(listen), {
     routes: network.routes,
     clock,
     logger,
-    open: (at) => servePages(at, { network, clock, respond, tls }),
+    open: (at) => servePages(at, { network, clock, respond, tls, knownHosts }),
   });
   const scheme = tls === undefined ? "http" : "https";
   if (server !== null) {
@@ -145,8 +151,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
       history.follow(client);
-      const all = (): Address[] => node?.readings().status.members.map((one) => one.address) ?? [];
-      if (!isFollowed) void server?.follow({ own: started.address, all });
+      if (!isFollowed) void server?.follow({ own: started.address, all: members });
       isFollowed = true;
     },
     markStopped() {

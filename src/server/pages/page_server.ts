@@ -11,9 +11,11 @@
  *
  * @module
  */
-import type { HostAndPort } from "../../base/address.ts";
+import { type HostAndPort, isLoopbackHost } from "../../base/address.ts";
 import { errorMessage } from "../../base/errors.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { hostHeaderProblem } from "../gateways/http/host_header.ts";
+import { HOST_FIX } from "../gateways/http/http_advice.ts";
 import { Http1Connection } from "../gateways/http/http1/http1_connection.ts";
 import type { Http1Exchange } from "../gateways/http/http1/http1_exchange.ts";
 import {
@@ -28,6 +30,7 @@ import type {
   ByteStream,
   ByteStreamHandler,
   Clock,
+  ListenOptions,
   Network,
   PeerCertificate,
   TimerHandle,
@@ -98,13 +101,15 @@ export interface Page extends HttpResponse {
   readonly isPolled?: boolean;
 }
 
-export interface PageServerOptions {
+export interface PageServerOptions extends Pick<ListenOptions, "ownUserOnly"> {
   readonly network: Network;
   readonly clock: Clock;
   /** Handles a GET or HEAD request. `path` excludes the query string. */
   readonly respond: (path: string, request: PageRequest) => Promise<Page>;
   /** The TLS credentials, reloaded for each connection. Default: plain HTTP. */
   readonly tls?: Credentials | undefined;
+  /** The host names, besides `localhost`, that a request may use on a plain loopback port. */
+  readonly knownHosts?: () => readonly string[];
 }
 
 const TLS_WANTED = "This port requires TLS: use https://\n";
@@ -141,16 +146,19 @@ export async function servePages(
   at: HostAndPort,
   options: PageServerOptions,
 ): Promise<OpenListener> {
-  const { network, tls } = options;
+  const { network, tls, ownUserOnly } = options;
+  // On a network address, browsers and scrapers use names that the server cannot know.
+  const checksHost = tls === undefined && isLoopbackHost(at.host);
   const connections = new Set<PageConnection>();
   let connectionsMax = HTTP_CONNECTIONS_MAX;
   const listener = await (tls === undefined ? network : securedNetwork(network, tls)).listen({
     ...at,
+    ownUserOnly,
     hearsRefused: true,
     ...tls && { beforeHandshake: () => tls.reloadOrCurrent() },
     onConnection(stream) {
       if (connections.size >= connectionsMax) firstToEvict(connections)?.cut();
-      const connection = new PageConnection(stream, { ...options, connections });
+      const connection = new PageConnection(stream, { ...options, connections, checksHost });
       if (connections.size > connectionsMax) connection.cut();
     },
   });
@@ -187,6 +195,7 @@ function firstToEvict(connections: ReadonlySet<PageConnection>): PageConnection 
 interface PageConnectionOptions extends PageServerOptions {
   /** Least recently served first. Each connection adds and removes itself. */
   readonly connections: Set<PageConnection>;
+  readonly checksHost: boolean;
 }
 
 class PageConnection implements ByteStreamHandler {
@@ -273,9 +282,16 @@ class PageConnection implements ByteStreamHandler {
   async #pageFor(exchange: Http1Exchange): Promise<Page> {
     const { method, path, query } = exchange;
     const { refusal, refusalCode } = this.#stream;
-    const { tls } = this.#options;
+    const { tls, checksHost, knownHosts = () => [] } = this.#options;
     if (refusalCode === "tls_required") {
       return { status: 400, contentType: TEXT_TYPE, body: TLS_WANTED };
+    }
+    if (refusalCode === "other_user") {
+      return { status: 403, contentType: TEXT_TYPE, body: `Forbidden: ${refusal}\n` };
+    }
+    const wrongHost = checksHost ? hostHeaderProblem(exchange.header("host"), knownHosts) : null;
+    if (wrongHost !== null) {
+      return { status: 403, contentType: TEXT_TYPE, body: `${wrongHost}; ${HOST_FIX}\n` };
     }
     if (method !== "GET" && method !== "HEAD") return WRONG_METHOD;
     const authorization = authorizationOf((name) => exchange.header(name));

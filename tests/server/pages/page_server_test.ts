@@ -89,7 +89,8 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   afterEach(() => server.close());
 
   function fetchRaw(head: string): Promise<string> {
-    return dial(server.port, `${head}\r\nHost: a\r\nConnection: close\r\n\r\n`, secure).ended;
+    return dial(server.port, `${head}\r\nHost: localhost\r\nConnection: close\r\n\r\n`, secure)
+      .ended;
   }
 
   it("serves a GET, and passes the path and the query separately", async () => {
@@ -127,9 +128,13 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   });
 
   it("keeps the connection open after a frequently polled page", async () => {
-    const { socket, ended } = dial(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+    const { socket, ended } = dial(
+      server.port,
+      "GET /often HTTP/1.1\r\nHost: localhost\r\n\r\n",
+      secure,
+    );
     await new Promise((resolve) => socket.once("data", resolve));
-    socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    socket.write("GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert.match(await ended, /page \/often [^]*page \/health /);
   });
 
@@ -138,7 +143,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   }, async () => {
     const held = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
-      const one = dial(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+      const one = dial(server.port, "GET /often HTTP/1.1\r\nHost: localhost\r\n\r\n", secure);
       held.push(one);
       await new Promise((resolve) => one.socket.once("data", resolve));
     }
@@ -201,7 +206,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
 }
 
 describe("servePages with TLS", () => {
-  const asked = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+  const asked = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
   let server: OpenListener;
   let latest: CertificateTexts;
 
@@ -255,7 +260,7 @@ describe("servePages with TLS", () => {
 });
 
 describe("a connection of servePages", () => {
-  const GET = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+  const GET = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
   /** Connects a fake client. Each request stays pending until the test responds to it. */
   async function connect() {

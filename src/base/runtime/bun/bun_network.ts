@@ -26,6 +26,7 @@ import { openFilesMax } from "../shared/system_machine.ts";
 import { nativeDialer } from "./bun_dial.ts";
 import { createBunLookUp } from "./bun_look_up.ts";
 import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
+import type { UserCheck } from "./peer_user.ts";
 
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
 
@@ -58,23 +59,33 @@ export class BunNetwork implements Network {
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
-    const { host, port, tls, onConnection } = options;
+    const { host, port, tls, ownUserOnly } = options;
     const filesMax = await openFilesMax();
+    const checksUser = ownUserOnly !== undefined && process.platform === "linux";
+    const users = checksUser ? await import("./peer_user.ts") : null;
+    // The check needs the port, and exists before the first connection is accepted.
+    let checkUser: UserCheck | null = null;
+    const refusalOf: UserCheck = (socket) => checkUser?.(socket) ?? null;
     const { Bun } = globalThis as unknown as { Bun: BunSockets };
     try {
       const acceptor = tls === undefined
         ? null
-        : new (await import("./bun_tls.ts")).BunTlsAcceptor({ ...options, tls });
+        : new (await import("./bun_tls.ts")).BunTlsAcceptor({ ...options, tls }, refusalOf);
       const listener = Bun.listen({
         hostname: host,
         port,
         exclusive: true,
         allowHalfOpen: true,
         socket: socketHandler((socket) => {
-          if (acceptor === null) onConnection(new BunStream(socket));
-          else acceptor.accept(socket);
+          if (acceptor !== null) return acceptor.accept(socket);
+          const stream = new BunStream(socket);
+          const refusal = refusalOf(socket);
+          if (refusal === null) options.onConnection(stream);
+          else users!.refuseConnection(stream, refusal, options);
         }),
       });
+      checkUser = users &&
+        users.ownUserCheck({ host, port: listener.port }, ownUserOnly!.onUnsupported);
       const close = async () => listener.stop();
       const open = { port: listener.port, openFilesMax: filesMax, close };
       return acceptor === null ? open : { ...open, setTls: (next) => acceptor.setTls(next) };

@@ -228,6 +228,7 @@ export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHand
 export interface BunSocket {
   /** The receiver of this socket's events. */
   data: BunSocketEvents;
+  readonly localAddress: string | undefined;
   readonly localPort: number;
   /** The remote address and port are undefined after a reset. */
   readonly remoteAddress: string | undefined;

@@ -21,6 +21,7 @@ import {
   remoteAddressOf,
   socketHandler,
 } from "./bun_stream.ts";
+import type { UserCheck } from "./peer_user.ts";
 
 /** TLS 1.3. */
 const MIN_VERSION = 0x0304;
@@ -30,17 +31,25 @@ interface TlsConfig {
   readonly trust: TrustSettings;
 }
 
+interface AcceptorOptions extends ListenOptions {
+  readonly checkPlaintext: UserCheck;
+}
+
 function buildTlsConfig(options: TlsOptions): TlsConfig {
   return { secure: secureOptions(options), trust: readTrust(options) };
 }
 
 export class BunTlsAcceptor {
-  readonly #options: ListenOptions;
+  readonly #options: AcceptorOptions;
   #tlsConfig: TlsConfig;
 
-  /** Throws if the certificate or the key is unusable. */
-  constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
-    this.#options = options;
+  /**
+   * Throws if the certificate or the key is unusable. `checkUser` applies to plaintext clients, if
+   * TLS is optional.
+   */
+  constructor(options: ListenOptions & { readonly tls: TlsOptions }, checkUser: UserCheck) {
+    const checkPlaintext = options.isTlsOptional === true ? checkUser : () => TLS_REQUIRED;
+    this.#options = { ...options, checkPlaintext };
     this.#tlsConfig = buildTlsConfig(options.tls);
   }
 
@@ -64,14 +73,14 @@ class PendingSocket implements BunSocketEvents {
   readonly #socket: UpgradableSocket;
   /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
   #activeSocket: BunSocket;
-  readonly #options: ListenOptions;
+  readonly #options: AcceptorOptions;
   readonly #tlsConfig: () => TlsConfig;
   #error: Error | null = null;
   /** The chunks received while waiting for `beforeHandshake`, or null if not waiting. */
   #clientHelloChunks: Uint8Array[] | null = null;
   #isEncrypted = false;
 
-  constructor(socket: UpgradableSocket, options: ListenOptions, security: () => TlsConfig) {
+  constructor(socket: UpgradableSocket, options: AcceptorOptions, security: () => TlsConfig) {
     socket.data = this;
     this.#socket = socket;
     this.#activeSocket = socket;
@@ -88,8 +97,9 @@ class PendingSocket implements BunSocketEvents {
     if (this.#clientHelloChunks !== null) return void this.#clientHelloChunks.push(first);
     if (beginsWithTls(first)) return this.#prepareHandshake(first);
     const stream = new BunStream(this.#socket);
-    if (this.#options.isTlsOptional === true) this.opening.attach(stream);
-    else this.opening.refuse(stream, TLS_REQUIRED, first);
+    const refusal = this.#options.checkPlaintext(this.#socket);
+    if (refusal === null) this.opening.attach(stream);
+    else this.opening.refuse(stream, refusal, first);
     stream.received(first);
   }
 

@@ -15,9 +15,6 @@ export const SEND_TOKEN_FIX =
 export const ACCEPT_TOKENS_FIX =
   "to use tokens, start the nodes with --api-tokens (option api.tokens)";
 
-export const HOST_FIX =
-  "use the node's IP address, or allow the name with --api-allow-host (option api.allowedHosts)";
-
 export const REFUSED_FIX = "check the cluster: raft status";
 
 export const NO_CUSTOM_MACHINE_FIX =

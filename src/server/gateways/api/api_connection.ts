@@ -8,6 +8,7 @@
 import { hostOf } from "../../../base/address.ts";
 import { assert } from "../../../base/assert.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
+import { OTHER_USER_FIX } from "../../../base/security_advice.ts";
 import type { ByteStream, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import type { RequestIds } from "../../../core/state_machine/exactly_once/command_id.ts";
@@ -267,7 +268,9 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       }
     } else {
       const detail = refusalCode === "tls_required" ? "This port requires TLS" : refusal;
-      return new Problem("denied", detail, { fix: [TLS_FIX] });
+      return new Problem("denied", detail, {
+        fix: [refusalCode === "other_user" ? OTHER_USER_FIX : TLS_FIX],
+      });
     }
     if (overLimitReason !== null) return new Problem("overloaded", overLimitReason);
     return this.#served === null ? new Problem("shutdown", "The node is starting") : null;

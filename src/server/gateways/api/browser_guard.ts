@@ -8,9 +8,9 @@
  *
  * @module
  */
-import { withoutFinalDot } from "../../../base/address.ts";
 import type { HttpExchange } from "../http/calls.ts";
-import { HOST_FIX } from "./api_advice.ts";
+import { hostHeaderProblem } from "../http/host_header.ts";
+import { HOST_FIX } from "../http/http_advice.ts";
 import { Problem } from "./problems.ts";
 
 /**
@@ -21,8 +21,6 @@ export const PASSIVE_HEADER_LINES: string = "cache-control: no-store, no-transfo
   "x-content-type-options: nosniff\r\n" +
   "content-security-policy: default-src 'none'; frame-ancestors 'none'; sandbox\r\n" +
   "cross-origin-resource-policy: same-origin\r\n";
-
-const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
 /**
  * Returns the problem with which to reject a request that a web page may have sent, or else null.
@@ -42,19 +40,11 @@ export function browserRequestProblem(
       fix: ["send the request from a server, without the headers Origin and Sec-Fetch-Site"],
     });
   }
-  const header = exchange.header("host");
-  // Browsers always send the header, but HTTP/1.0 health checks may omit it.
-  if (header === null || knownHosts === null || exchange.client.certificate !== null) return null;
-  if (IP_ADDRESS.test(header)) return null;
-  const host = normalizeHost(header.replace(/:\d*$/, ""));
-  if (host === "localhost") return null;
-  if (knownHosts().some((known) => normalizeHost(known) === host)) return null;
-  return new Problem("denied", `The host name "${host}" is not allowed`, {
+  if (knownHosts === null || exchange.client.certificate !== null) return null;
+  const hostProblem = hostHeaderProblem(exchange.header("host"), knownHosts);
+  if (hostProblem === null) return null;
+  return new Problem("denied", hostProblem, {
     why: ["the node accepts only its known host names, to prevent DNS rebinding"],
     fix: [HOST_FIX],
   });
-}
-
-function normalizeHost(host: string): string {
-  return withoutFinalDot(host.toLowerCase());
 }

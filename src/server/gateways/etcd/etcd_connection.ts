@@ -11,6 +11,7 @@ import { hostOf } from "../../../base/address.ts";
 import { ETCD_TLS_FIX } from "./etcd_advice.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
+import { OTHER_USER_FIX } from "../../../base/security_advice.ts";
 import type { ByteStream, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
   GrpcCall,
@@ -20,6 +21,8 @@ import type {
   HttpOptions,
 } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
+import { hostHeaderProblem } from "../http/host_header.ts";
+import { HOST_FIX } from "../http/http_advice.ts";
 import type { BufferHolder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
 import { warnIfUnprotected } from "../http/http1/resending_clients.ts";
@@ -32,6 +35,8 @@ export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
   /** The memory limit that all connections share. */
   readonly memory: Pick<MemoryLimit, "startChecks" | "isReached" | "largeRequests">;
+  /** The host names that a request without TLS may use. Null allows every name. */
+  readonly knownHosts: (() => readonly string[]) | null;
 }
 
 export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnection {
@@ -39,6 +44,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
   readonly #acceptsCalls: () => boolean;
+  readonly #knownHosts: EtcdConnectionOptions["knownHosts"];
   /** Created on the first call, because the client's identity is not known earlier. */
   #context: CallContext | null = null;
   #releaseClient: () => void = () => {};
@@ -49,10 +55,11 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
   constructor(
     stream: ByteStream,
     gateway: EtcdGateway,
-    { closed, memory, ...others }: EtcdConnectionOptions,
+    { closed, memory, knownHosts, ...others }: EtcdConnectionOptions,
   ) {
     this.#gateway = gateway;
     this.#stream = stream;
+    this.#knownHosts = knownHosts;
     this.#acceptsCalls = others.acceptsCalls;
     this.#http = new HttpConnection(stream, {
       ...gateway.httpOptions,
@@ -92,7 +99,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
 
   grpc(call: GrpcCall): void {
     if (this.#refusal !== null) {
-      call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_TLS_FIX}`);
+      call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${this.#refusalFix}`);
       return this.stop();
     }
     handleGrpc(call, this.#ensureCallContext(call.client));
@@ -101,8 +108,14 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
   /** Handles a request for the JSON gateway, or for a page such as `/health`. */
   http(exchange: HttpExchange): void {
     if (this.#refusal !== null) {
-      exchange.respond(400, "text/plain; charset=utf-8", `${this.#refusal}; ${ETCD_TLS_FIX}\n`);
+      exchange.respond(400, "text/plain; charset=utf-8", `${this.#refusal}; ${this.#refusalFix}\n`);
       return this.stop();
+    }
+    const hostProblem = this.#knownHosts === null || exchange.client.certificate !== null
+      ? null
+      : hostHeaderProblem(exchange.header("host"), this.#knownHosts);
+    if (hostProblem !== null) {
+      return exchange.respond(403, "text/plain; charset=utf-8", `${hostProblem}; ${HOST_FIX}\n`);
     }
     // If this node cannot serve calls, drop the connection so that the client tries another node.
     // The client would treat an error response as final.
@@ -127,6 +140,10 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
 
   get #refusal(): string | null {
     return this.#stream.refusal ?? null;
+  }
+
+  get #refusalFix(): string {
+    return this.#stream.refusalCode === "other_user" ? OTHER_USER_FIX : ETCD_TLS_FIX;
   }
 
   #armRejectedClientTimer(): void {

@@ -15,11 +15,13 @@
  *
  * @module
  */
+import { hostOf, isLoopbackHost } from "../../../base/address.ts";
 import { assert } from "../../../base/assert.ts";
 import type { CallReadings } from "../../../core/observability/node_readings.ts";
 import type { ByteStream, Listener, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Gateway, ServingNode } from "../../node/gateway.ts";
+import type { EtcdOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import { JSON_TYPE } from "../http/calls.ts";
@@ -42,27 +44,27 @@ const CHECK_MS = 1_000;
 
 export class EtcdPort implements Gateway {
   readonly #port: Port;
+  readonly #options: EtcdOptions;
   readonly #connections = new Map<EtcdConnection, ByteStream>();
   /** The connections that were accepted before the node had started. */
   readonly #startupConnections = new Set<HttpConnection>();
   #listener: NamedListener<Listener> | null = null;
+  #nodeAddresses: NodeAddresses | null = null;
   /** Null until the node has started. */
   #gateway: EtcdGateway | null = null;
   /** True while the node is a follower that cannot store new entries. */
   #cannotStoreEntries = false;
   #storageCheckTimer: TimerHandle | null = null;
 
-  private constructor(port: Port) {
+  private constructor(port: Port, options: EtcdOptions) {
     this.#port = port;
+    this.#options = options;
   }
 
   /** @throws {NetworkError} If listening on the address fails. */
-  static async open(
-    port: Port,
-    listen: { readonly host: string; readonly port: number },
-  ): Promise<EtcdPort> {
-    const opened = new EtcdPort(port);
-    opened.#listener = await port.openListener(listen, {
+  static async open(port: Port, options: EtcdOptions): Promise<EtcdPort> {
+    const opened = new EtcdPort(port, options);
+    opened.#listener = await port.openListener(options, {
       protocols: () => opened.#cannotStoreEntries ? PROTOCOLS_OF_PAGES : PROTOCOLS,
       hearsRefused: true,
       onConnection: (stream) => opened.#accept(stream),
@@ -95,6 +97,7 @@ export class EtcdPort implements Gateway {
    * that face the other nodes, as the main port does.
    */
   async follow(nodeAddresses: NodeAddresses): Promise<void> {
+    this.#nodeAddresses = nodeAddresses;
     await this.#listener?.follow(nodeAddresses);
   }
 
@@ -117,6 +120,11 @@ export class EtcdPort implements Gateway {
     }
     for (const connection of this.#connections.keys()) connection.stop();
     for (const connection of this.#startupConnections) connection.cut();
+  }
+
+  #knownHosts(): string[] {
+    const members = this.#nodeAddresses?.all() ?? [];
+    return [...this.#options.allowedHosts ?? [], ...members.map(hostOf)];
   }
 
   #checkStorage(node: Pick<ServingNode, "driver" | "logger">): void {
@@ -182,6 +190,8 @@ export class EtcdPort implements Gateway {
         if (problem !== null) this.#port.logOnce(stream, problem);
       },
       memory,
+      // On a network address, clients and scrapers use names that the node cannot know.
+      knownHosts: isLoopbackHost(this.#options.host) ? () => this.#knownHosts() : null,
       acceptsCalls: () => !this.#cannotStoreEntries,
       // The connection counts towards the limits until its socket is closed, because it uses a file
       // descriptor until then.

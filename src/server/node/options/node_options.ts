@@ -75,6 +75,8 @@ export interface EtcdOptions {
   readonly host: string;
   /** The port, from 1 to 65535. With 0, the operating system chooses a free port. */
   readonly port: number;
+  /** Like {@linkcode ApiOptions.allowedHosts}. Names are checked only if `host` is loopback. */
+  readonly allowedHosts?: readonly string[] | undefined;
   /**
    * The interval between progress notifications on an idle watch that requests them, in
    * milliseconds. Default: 600,000 (10 minutes).

@@ -40,6 +40,7 @@ import { httpNoticeFor } from "./http_notice.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
 import { NamedListener, type NodeAddresses } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
+import { USER_CHECK_FIX } from "./port_advice.ts";
 
 const LINGER_CHECK_MS = 5;
 
@@ -69,6 +70,7 @@ export interface PortOptions extends ConnectionBounds {
   readonly tls?: TlsSource | undefined;
   readonly tlsOptional?: boolean;
   readonly insecure?: boolean;
+  readonly ownUserOnly?: boolean | undefined;
 }
 
 /** The parts that several nodes share if they use one listener. See shared_port.ts. */
@@ -164,7 +166,14 @@ export class Port {
     options: Omit<ListenOptions, keyof HostAndPort>,
   ): Promise<NamedListener<Listener>> {
     const { network, clock } = this.runtime;
-    const open = (at: HostAndPort): Promise<Listener> => network.listen({ ...options, ...at });
+    const onUnsupported = (): void =>
+      this.#logger.warn(
+        "Every user of this machine can connect: the kernel does not report a client's user",
+        { event: "user_check_unsupported", fix: USER_CHECK_FIX },
+      );
+    const ownUserOnly = this.#options.ownUserOnly ? { onUnsupported } : undefined;
+    const open = (at: HostAndPort): Promise<Listener> =>
+      network.listen({ ...options, ...at, ownUserOnly });
     return NamedListener.open(where, { open, routes: network.routes, clock, logger: this.#logger });
   }
 

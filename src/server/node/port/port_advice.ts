@@ -50,6 +50,9 @@ export function optionalTlsError(address: Address): InvalidRequestError {
   return new InvalidRequestError(message, { fix: OPTIONAL_TLS_FIX });
 }
 
+export const USER_CHECK_FIX = "if the machine has other users, start the node with a secret " +
+  "(raft secret new, RAFT_SECRET)";
+
 export const TLS_IS_OPTIONAL = "it still accepts plaintext connections without credentials; " +
   "after all nodes and clients have credentials, restart it without --tls-optional (option " +
   "tlsOptional) and --insecure";

@@ -5,7 +5,7 @@
  * @module
  */
 import { cliText } from "../../../base/advice.ts";
-import { clockFix, EXPIRED_AUTHORITY_FIX } from "../../../base/security_advice.ts";
+import { clockFix, EXPIRED_AUTHORITY_FIX, OTHER_USER_FIX } from "../../../base/security_advice.ts";
 import { requestReportOf } from "../../../client/pending/request_report.ts";
 import type { DeniedError } from "../../../base/errors.ts";
 import { isValidityCode, type ReasonCode } from "../../../base/reason_codes.ts";
@@ -47,6 +47,7 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
     "or for a node: raft tls issue ID --renew",
     "if the certificate should still be valid, a clock is wrong: run date -u here and on the node",
   ]],
+  ["other_user", [OTHER_USER_FIX]],
   ["wrong_cluster", [
     "correct or omit --cluster, or connect to a node of the intended cluster: -e HOST:PORT",
   ]],

@@ -25,6 +25,7 @@ function refusedWorld() {
     closed: (complaint) => void closeErrors.push(complaint),
     onSocketClosed: () => {},
     memory: new MemoryLimit(clock, httpOptions.limitReports),
+    knownHosts: null,
     acceptsCalls: () => true,
   });
   const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {

@@ -80,6 +80,7 @@ class DevNode {
       formation: { kind: "bootstrap" },
       dataPath,
       listen,
+      ownUserOnly: true,
       usage: () => host.usage(),
       logger: createLogtapeLogger({ level: "warn", format: "text", isColored, write }),
     });

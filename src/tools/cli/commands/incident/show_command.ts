@@ -84,7 +84,9 @@ async function serveReportPage(
     body: "Not found. The incident report is at /\n",
   };
   const respond = (path: string) => Promise.resolve(path === "/" ? html(page) : missing);
-  const server = await servePages({ host: HOST, port }, { network, clock, respond });
+  const onUnsupported = (): void => context.info("Every user of this machine can open the page");
+  const options = { network, clock, respond, ownUserOnly: { onUnsupported } };
+  const server = await servePages({ host: HOST, port }, options);
   let release = (): void => {};
   const stopped = new Promise((stop) => release = onStopSignals(context, stop));
   try {

@@ -178,6 +178,7 @@ function commonOptions(
     },
     etcd: values.etcd === undefined ? undefined : {
       ...parseAddress(values.etcd),
+      allowedHosts: values.apiAllowHost,
       watchProgressMs: values.etcdWatchProgressMs,
       maxRequestBytes: values.etcdMaxRequestBytes,
     },
@@ -187,6 +188,7 @@ function commonOptions(
     tlsOptional: values.tlsOptional,
     // The node would report the flag as left over, although the page needs it.
     insecure: values.insecure && !(requiresTls && sendsTokenInPlaintext(values)),
+    ownUserOnly: !requiresTls && !values.insecure,
     version: context.program.version,
   };
 }

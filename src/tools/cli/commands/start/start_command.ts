@@ -137,6 +137,7 @@ async function openMonitor(
     listen,
     tls,
     insecure,
+    allowedHosts: values.apiAllowHost,
     data,
     logger,
     usage: () => host.usage(),

@@ -1,0 +1,141 @@
+/**
+ * Finds the user who owns the other end of a local TCP connection, with the `sock_diag` interface of
+ * Linux. One query takes about 0.01 ms. Reading /proc/net/tcp takes milliseconds, and longer with
+ * each open connection.
+ *
+ * @module
+ */
+import process from "node:process";
+import { type HostAndPort, LOOPBACKS } from "../../address.ts";
+import { OTHER_USER } from "../../security_advice.ts";
+import type { ByteStream, ListenOptions } from "../runtime.ts";
+import { loadBunFunction } from "../shared/process/bun_system_calls.ts";
+import { OpeningStream } from "../shared/tls/opening_stream.ts";
+import type { TlsFailure } from "../shared/tls/tls_reasons.ts";
+import type { BunSocket } from "./bun_stream.ts";
+
+/** Returns the reason to refuse the client of an accepted socket, or null to admit it. */
+export type UserCheck = (socket: BunSocket) => TlsFailure | null;
+
+const AF_INET = 2;
+const AF_INET6 = 10;
+const AF_NETLINK = 16;
+const SOCK_DGRAM = 2;
+const SOCK_CLOEXEC = 0x80000;
+const NETLINK_SOCK_DIAG = 4;
+const SOCK_DIAG_BY_FAMILY = 20;
+const NLM_F_REQUEST = 1;
+const IPPROTO_TCP = 6;
+const MSG_DONTWAIT = 0x40;
+const LOOPBACK_INTERFACE = 1;
+const ROOT = 0;
+
+/** The offsets in a `struct nlmsghdr`. Only ports and addresses are big-endian. */
+const HEADER = { length: 0, type: 4, flags: 6 };
+/** The offsets in a header that is followed by a `struct inet_diag_req_v2`. */
+const REQUEST = {
+  family: 16,
+  protocol: 17,
+  localPort: 24,
+  remotePort: 26,
+  localHost: 28,
+  remoteHost: 44,
+  interface: 60,
+  cookie: 64,
+  end: 72,
+};
+/** The offsets in a header that is followed by a `struct inet_diag_msg`. */
+const REPLY = { localPort: 20, remotePort: 22, user: 80, inode: 84, end: 88 };
+
+const REFUSAL: TlsFailure = { code: "ETLSPLAIN", reason: OTHER_USER, reasonCode: "other_user" };
+
+/** The client has closed its socket, so it has no owner. Many health checks close it at once. */
+const CLIENT_GONE: TlsFailure = { ...REFUSAL };
+
+const socket = loadBunFunction("socket", ["int", "int", "int"]);
+const send = loadBunFunction("send", ["int", "ptr", "u64", "int"]);
+const receive = loadBunFunction("recv", ["int", "ptr", "u64", "int"]);
+const parseHost = loadBunFunction("inet_pton", ["int", "ptr", "ptr"]);
+
+/** Stays open for the life of the process. It is negative if the kernel or a sandbox refuses it. */
+const netlink = socket?.(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG) ?? -1;
+
+let hasReportedUnsupported = false;
+
+/**
+ * Returns a check that admits only this process's user and root. If the kernel cannot identify the
+ * owner of `listener` either, it returns null, and calls `onUnsupported` once per process.
+ */
+export function ownUserCheck(listener: HostAndPort, onUnsupported: () => void): UserCheck | null {
+  const isSupported = [listener.host, ...LOOPBACKS].some((host) =>
+    ownerOf({ host, port: listener.port }, { host, port: 0 }) !== null
+  );
+  if (isSupported) return checkUser;
+  if (!hasReportedUnsupported) onUnsupported();
+  hasReportedUnsupported = true;
+  return null;
+}
+
+/**
+ * Passes a refused connection to the listener's owner, which counts it and logs the reason. The
+ * connection of a client that has gone is closed without a log entry.
+ */
+export function refuseConnection(
+  stream: ByteStream,
+  refusal: TlsFailure,
+  options: ListenOptions,
+): void {
+  if (refusal === CLIENT_GONE) return stream.destroy();
+  const opening = new OpeningStream(stream.remoteAddress, options, () => stream.destroy());
+  options.onConnection(opening);
+  opening.refuse(stream, refusal);
+}
+
+function checkUser(accepted: BunSocket): TlsFailure | null {
+  const { localAddress = "", localPort, remoteAddress = "", remotePort = 0 } = accepted;
+  const client = { host: remoteAddress, port: remotePort };
+  const user = ownerOf(client, { host: localAddress, port: localPort });
+  if (user === null) return CLIENT_GONE;
+  return user === ROOT || user === process.geteuid!() ? null : REFUSAL;
+}
+
+/** Returns the id of the user who owns the socket at `local`, or null if no process has it open. */
+function ownerOf(local: HostAndPort, remote: HostAndPort): number | null {
+  const request = encodeRequest(local, remote);
+  if (request === null || send?.(netlink, request, request.length, 0) !== request.length) {
+    return null;
+  }
+  // The kernel queues its reply before `send` returns, and drops the bytes that do not fit.
+  const bytes = new Uint8Array(REPLY.end);
+  if (receive?.(netlink, bytes, bytes.length, MSG_DONTWAIT) !== bytes.length) return null;
+  const reply = new DataView(bytes.buffer);
+  if (reply.getUint16(HEADER.type, true) !== SOCK_DIAG_BY_FAMILY) return null;
+  // If the connection has ended, the kernel can report a listener on the same port instead.
+  const isSameSocket = reply.getUint16(REPLY.localPort) === local.port &&
+    reply.getUint16(REPLY.remotePort) === remote.port;
+  // A socket that its process has closed has no inode, and can appear to belong to root.
+  const isOpen = reply.getUint32(REPLY.inode, true) !== 0;
+  return isSameSocket && isOpen ? reply.getUint32(REPLY.user, true) : null;
+}
+
+/** Returns null if a host is not an IP address. */
+function encodeRequest(local: HostAndPort, remote: HostAndPort): Uint8Array | null {
+  const bytes = new Uint8Array(REQUEST.end);
+  const request = new DataView(bytes.buffer);
+  const family = local.host.includes(":") ? AF_INET6 : AF_INET;
+  request.setUint32(HEADER.length, bytes.length, true);
+  request.setUint16(HEADER.type, SOCK_DIAG_BY_FAMILY, true);
+  request.setUint16(HEADER.flags, NLM_F_REQUEST, true);
+  request.setUint8(REQUEST.family, family);
+  request.setUint8(REQUEST.protocol, IPPROTO_TCP);
+  request.setUint16(REQUEST.localPort, local.port);
+  request.setUint16(REQUEST.remotePort, remote.port);
+  request.setUint32(REQUEST.interface, LOOPBACK_INTERFACE, true);
+  // A cookie with all bits set matches every socket.
+  bytes.fill(0xff, REQUEST.cookie);
+  const setHost = (offset: number, host: string): boolean =>
+    parseHost?.(family, new TextEncoder().encode(`${host}\0`), bytes.subarray(offset)) === 1;
+  const isValid = setHost(REQUEST.localHost, local.host) &&
+    setHost(REQUEST.remoteHost, remote.host);
+  return isValid ? bytes : null;
+}
