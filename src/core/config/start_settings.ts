@@ -241,8 +241,9 @@ const configurableSettings = configurable({
   expect: optional(integer({
     placeholder: "N",
     summary: "With --find: number of empty nodes needed to bootstrap a new cluster. Nodes beyond " +
-      "the number of voters become spares (standby nodes without a vote)",
-    min: 1,
+      "the number of voters become spares (standby nodes without a vote). With 0, this node " +
+      "only joins an existing cluster",
+    min: 0,
     max: INITIAL_VOTERS_MAX,
     defaultNote: "--voters",
   })),

@@ -57,7 +57,7 @@ export interface WaitDetails {
 /** The settings of a node that uses discovery (`--find`) and has no configured id. */
 export interface DiscoverySettings {
   readonly resolver: Discovery;
-  /** The number of initial members needed to bootstrap a cluster. */
+  /** The number of initial members needed to bootstrap a cluster. With 0, the node only joins. */
   readonly expect: number;
   readonly voters: number;
   /** How long a voter may be unreachable before it is replaced. Null disables replacement. */

@@ -43,7 +43,7 @@ import { encodeHandshake } from "../../core/wire/messages/hello_codec.ts";
 import { withUninitializedPrefix } from "../../base/legacy_text.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import type { AutopilotOptions } from "./autopilot_options.ts";
+import type { AutopilotOptions, DiscoverySettings } from "./autopilot_options.ts";
 import type { ProbeOutcome } from "./admin_client.ts";
 import { type ListingResult, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
@@ -52,7 +52,7 @@ import { WaitReporter } from "./wait_reporter.ts";
 /** The handshake reply must also have space for the list of initial members. */
 const REASON_LENGTH_MAX = 500;
 
-/** These wait reasons imply that a cluster exists, so the node does not report itself as ready. */
+/** These wait reasons imply that a cluster may exist, so the node does not report itself as ready. */
 const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
   [
     "two_clusters",
@@ -61,6 +61,7 @@ const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
     "not_a_drill",
     "cluster_alive",
     "cluster_lost",
+    "untrusted",
   ] as const,
 );
 
@@ -195,7 +196,7 @@ export class StartupLoop {
   get #formation(): StartupFormation {
     const { discovery, named } = this.#options;
     if (discovery === null) return named!.formation;
-    return { kind: "find", expect: discovery.joinsAs === "addSpare" ? discovery.expect : null };
+    return { kind: "find", expect: mayBootstrap(discovery) ? discovery.expect : null };
   }
 
   async #discover(): Promise<{ configured: Address[]; discoveryFailure: string | null }> {
@@ -339,11 +340,11 @@ export class StartupLoop {
   get #helloReply(): HelloReply {
     const { clusterName, program, discovery, named } = this.#options;
     const own = this.#bootstrapState;
-    // A learner or witness never bootstraps, so other nodes need its state only if it knows of an
-    // existing cluster.
+    // If this node never bootstraps, other nodes need its state only if it knows of an existing
+    // cluster.
     const showsState = discovery === null
       ? this.#hasChosenRestoreOrEmpty
-      : discovery.joinsAs === "addSpare" || own.knownClusterId !== "";
+      : mayBootstrap(discovery) || own.knownClusterId !== "";
     const reason = discovery === null
       ? this.#waitReporter.reason
       : withUninitializedPrefix(this.#waitReporter.reason);
@@ -365,6 +366,11 @@ export class StartupLoop {
     stream.close();
     return true;
   }
+}
+
+/** False for a learner, a witness, and a node that only joins. */
+function mayBootstrap({ joinsAs, expect }: DiscoverySettings): boolean {
+  return joinsAs === "addSpare" && expect > 0;
 }
 
 function cannotCreateError({ code }: StartupReason, { message, fix }: StartupAdvice): Error {

@@ -145,7 +145,7 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   const { voters, expect, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery;
   const count = { min: 1, max: INITIAL_VOTERS_MAX, isInteger: true };
   if (voters !== undefined) checkNumber("discovery.voters", voters, count);
-  if (expect !== undefined) checkNumber("discovery.expect", expect, count);
+  if (expect !== undefined) checkNumber("discovery.expect", expect, { ...count, min: 0 });
   checkBooleanOption("discovery.learner", learner);
   checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
@@ -155,6 +155,7 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
     if (discovery.replaceAfterMs !== undefined) {
       throw cannotUseError("discovery.replaceAfterMs without voters", "add voters: 3");
     }
+    if (expect === 0) throw cannotUseError("discovery.expect 0 without voters", "add voters: 3");
     if (expect !== undefined || learner || node.witness) return;
     throw cannotUseError(
       "discovery without voters or expect: the number of initial members is unknown",

@@ -51,7 +51,10 @@ export interface DiscoveryOptions {
    * and a spare automatically replaces a failed voter. Default: no automatic replacement.
    */
   readonly voters?: number | undefined;
-  /** The number of empty nodes that bootstrap the cluster together. Default: `voters`. */
+  /**
+   * The number of empty nodes that bootstrap the cluster together. With 0, this node only joins an
+   * existing cluster. Default: `voters`.
+   */
   readonly expect?: number | undefined;
   /**
    * How long a member may be unreachable before it is replaced, in milliseconds. Requires `voters`.

@@ -50,6 +50,12 @@ export function checkFindFlags(values: Values): void {
       "set the number of initial members: --expect 3",
     );
   }
+  if (expect === 0 && voters === undefined) {
+    throw flagConflictError(
+      "--expect 0 without --voters",
+      "set the same number of voters as on the other nodes: --voters 3",
+    );
+  }
   if (expect !== undefined && voters !== undefined && expect > voters) {
     throw flagConflictError(
       `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
