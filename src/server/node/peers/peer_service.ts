@@ -5,6 +5,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
+import { NetworkError } from "../../../base/runtime/runtime.ts";
 import type { AppendEntriesRequest } from "../../../core/consensus/messages.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { verifiedMessage } from "../../../core/driver/message_intake.ts";
@@ -67,6 +68,8 @@ export class PeerService implements PortService, TransportHandler {
   readonly #loggedFailures = new Map<NodeId, string>();
   /** The time at which a node without data last responded at a peer's address. */
   readonly #seenEmptyAtMs = new Map<NodeId, number>();
+  /** The peers with which a TLS handshake has failed since the last successful connection. */
+  readonly #mismatchedPeers = new Set<NodeId>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -77,6 +80,11 @@ export class PeerService implements PortService, TransportHandler {
       { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };
     this.#metrics.set(peer, counts);
     return counts;
+  }
+
+  /** True if a peer does not use TLS, or if it and this node do not trust each other. */
+  get hasTlsMismatch(): boolean {
+    return this.#mismatchedPeers.size > 0;
   }
 
   get readings(): readonly PeerReadings[] {
@@ -221,6 +229,7 @@ export class PeerService implements PortService, TransportHandler {
     const { members } = this.#deps;
     this.#deps.ownProcess.onHandshake(reply);
     this.#seenEmptyAtMs.delete(peer);
+    this.#mismatchedPeers.delete(peer);
     members.checkInstance(peer, reply.instanceId);
     this.#deps.processes.connected(reply);
     members.checkRelease(peer, reply);
@@ -273,6 +282,8 @@ export class PeerService implements PortService, TransportHandler {
   failed(peer: NodeId, error: Error): void {
     this.#deps.members.onPeerLost(peer);
     this.#deps.members.onDialFailed(peer, error);
+    const isTlsFailure = error instanceof NetworkError && error.code.startsWith("ETLS");
+    if (isTlsFailure) this.#mismatchedPeers.add(peer);
     const reason = describeReceiveFailure(error);
     if (this.#loggedFailures.get(peer) === reason) return;
     this.#loggedFailures.set(peer, reason);

@@ -9,13 +9,15 @@
  * A node that has the log is not ready until its state machine has applied that log.
  *
  * A node that has data must become ready without a leader. Otherwise nodes that are started one
- * after another would never reach a quorum.
+ * after another would never reach a quorum. The exception is a node whose TLS settings do not match
+ * those of its peers. If it became ready, a rollout of these settings would lose the quorum.
  *
  * @module
  */
 import { isVoter } from "../../../core/consensus/quorum.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Dependencies } from "../dependencies.ts";
+import type { PeerService } from "../peers/peer_service.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 /** The state counts as current if it lags the leader by at most this many election timeouts. */
@@ -24,8 +26,9 @@ const LAG_ELECTION_TIMEOUTS = 3;
 /** A restarted node waits this many election timeouts for a leader to report its lag. */
 const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
-interface Deps extends Dependencies<"clock" | "timing" | "directory" | "driver"> {
+interface Deps extends Dependencies<"clock" | "timing" | "options" | "directory" | "driver"> {
   readonly init: Pick<Initialization, "isJoining">;
+  readonly peers: Pick<PeerService, "hasTlsMismatch">;
 }
 
 export class CatchUp {
@@ -35,6 +38,7 @@ export class CatchUp {
   #hasCaughtUp = false;
   /** Never reset, so that a later apply backlog does not make the node unready. */
   #hasFinishedReplay = false;
+  #hasReachedLeader = false;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -45,11 +49,21 @@ export class CatchUp {
   }
 
   /**
-   * True while the node is still receiving or applying its cluster's log. False on a witness, and
-   * before the first bootstrap.
+   * True while the node is still receiving or applying its cluster's log, or while TLS may keep it
+   * from receiving the log. False before the first bootstrap.
    */
   get lacksData(): boolean {
-    return this.#isLogBehind() || this.#isReplaying();
+    return this.#isLogBehind() || this.#isReplaying() || this.#mayBeLockedOut();
+  }
+
+  #mayBeLockedOut(): boolean {
+    const { options, peers } = this.#deps;
+    const driver = this.#deps.driver();
+    if (options.tls === undefined || driver === null) return false;
+    this.#hasReachedLeader ||= Number.isFinite(driver.leaderContact.ageMs);
+    if (this.#hasReachedLeader) return false;
+    // A mismatch is known only after the first handshakes, so the node first waits for a leader.
+    return peers.hasTlsMismatch || !this.#isReadyWithoutLeader(driver);
   }
 
   #isReplaying(): boolean {

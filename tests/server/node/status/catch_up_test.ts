@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { CatchUp } from "../../../../src/server/node/status/catch_up.ts";
 
 /** A voter with 100 committed entries, none of them applied, and no contact with a leader. */
-function restartedVoter() {
+function restartedVoter(options: { tls?: object } = {}) {
   const time = { nowMs: 0 };
   const driver = {
     appliedIndex: 0,
@@ -18,6 +18,8 @@ function restartedVoter() {
     configuration: { voters: [{ id: 1 }, { id: 2 }, { id: 3 }], votersOld: [] },
   };
   const node = {
+    options,
+    peers: { hasTlsMismatch: false },
     directory: { identity: {} },
     clock: { nowMs: () => time.nowMs },
     timing: { electionTimeoutMs: 1_000 },
@@ -26,7 +28,7 @@ function restartedVoter() {
   };
   const catchUp = new CatchUp(node as unknown as ConstructorParameters<typeof CatchUp>[0]);
   catchUp.start();
-  return { catchUp, driver, time };
+  return { catchUp, driver, time, peers: node.peers };
 }
 
 describe("CatchUp", () => {
@@ -42,6 +44,18 @@ describe("CatchUp", () => {
     time.nowMs = 2_999;
     assert.equal(catchUp.lacksData, true);
     time.nowMs = 3_000;
+    assert.equal(catchUp.lacksData, false);
+  });
+
+  it("is not ready with TLS before its first handshakes, or while they fail and it has no leader", () => {
+    const { catchUp, driver, time, peers } = restartedVoter({ tls: {} });
+    driver.applyLag.isBehind = false;
+    assert.equal(catchUp.lacksData, true);
+    time.nowMs = 3_000;
+    assert.equal(catchUp.lacksData, false);
+    peers.hasTlsMismatch = true;
+    assert.equal(catchUp.lacksData, true);
+    driver.leaderContact.ageMs = 0;
     assert.equal(catchUp.lacksData, false);
   });
 
