@@ -21,6 +21,7 @@ COPY --from=build /source/dist/LICENSES.txt /usr/share/doc/raft/LICENSES.txt
 RUN install --directory --owner=65534 --group=65534 --mode=0750 /var/lib/raft
 USER 65534:65534
 WORKDIR /var/lib/raft
+# The node listens on all interfaces, so it starts only with a secret, certificates or RAFT_INSECURE.
 ENV RAFT_DATA=/var/lib/raft RAFT_LISTEN=0.0.0.0:7238
 VOLUME /var/lib/raft
 EXPOSE 7238

@@ -13,8 +13,8 @@ It restarts a node only while all other nodes are in service, and stops at the f
   --timeout  the time limit of each step, including the command, such as 90s or 2h (default: 30m)
   --command  what to run on each host (default: sudo systemctl restart raft)
 
-The script runs raft, so set RAFT_ENDPOINTS to the addresses of all nodes. With TLS, set
-RAFT_TLS_DIR to the certificate directory of an operator.
+The script runs raft, so set RAFT_ENDPOINTS to the addresses of all nodes. Also set
+RAFT_SECRET_FILE to the cluster's secret, or RAFT_TLS_DIR to the certificate of an operator.
 END
 }
 

@@ -1,4 +1,5 @@
-# A three-node raft cluster for Kubernetes 1.28 or later.
+# A three-node raft cluster for Kubernetes 1.28 or later. First create the cluster's secret:
+#   raft secret new | kubectl create secret generic raft --from-file=secret=/dev/stdin
 # See docs/guides/docker-and-kubernetes.md.
 apiVersion: v1
 kind: Service
@@ -79,6 +80,17 @@ spec:
           # its full name here.
           image: raft
           imagePullPolicy: IfNotPresent
+          # Only the first pods, as many as RAFT_VOTERS, may create the cluster. Otherwise further
+          # pods with empty volumes could create a second one while the pods with data are Pending.
+          # The second line is for kernels on which IPv6 is disabled.
+          command:
+            - sh
+            - -c
+            - |
+              [ "${POD##*-}" -le "$RAFT_VOTERS" ] || export RAFT_EXPECT=0
+              [ -e /proc/net/if_inet6 ] || export RAFT_HTTP="0.0.0.0:${RAFT_HTTP##*:}"
+              exec raft "$@"
+            - raft
           args: [start]
           env:
             - name: NAMESPACE
@@ -91,10 +103,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # Advertise the pod's DNS name. It stays the same when the IP address changes, and a TLS
-            # certificate can be issued for it.
+            # Advertise the pod's DNS name. It stays the same when the IP address changes.
             - name: RAFT_ADVERTISE
               value: $(POD).$(DOMAIN):7238
+            # The node reloads this file after the Secret has changed. Commands that run in the pod
+            # also use it, and are operators.
+            - name: RAFT_SECRET_FILE
+              value: /etc/raft/cluster/secret
             # Give each new installation its own cluster name, so that installations reject each
             # other's pods if an IP address is reused. Do not add or change the name later: a node
             # refuses a volume that was created under another name. The default is "raft".
@@ -105,7 +120,7 @@ spec:
             # - name: RAFT_STORE
             #   value: sql
             # - name: RAFT_API
-            #   value: 0.0.0.0:8238
+            #   value: "[::]:8238"
             # - name: RAFT_API_ALLOW_HOST
             #   value: raft-sql,raft-sql.$(NAMESPACE),raft-sql.$(NAMESPACE).svc,raft-sql.$(NAMESPACE).svc.cluster.local
             # If you set RAFT_BACKUP, encrypt the backups. Enable this variable and the volume
@@ -116,7 +131,6 @@ spec:
             # - name: RAFT_BACKUP_KEY
             #   value: /etc/raft/backup-key/backup.key
             # Discovery: the Service's name resolves to every pod that has an IP address.
-            # With TLS, list all replicas instead: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,...
             - name: RAFT_FIND
               value: $(DOMAIN):7238
             # The number of voters. Extra replicas become spares (standby nodes without a vote).
@@ -133,8 +147,9 @@ spec:
               value: $(RAFT_FIND)
             - name: RAFT_LISTEN
               value: 0.0.0.0:7238
+            # The probes arrive over IPv4 or IPv6, and this address accepts both.
             - name: RAFT_HTTP
-              value: 0.0.0.0:9238
+              value: "[::]:9238"
             # Use a subdirectory, because root owns the top directory of the volume.
             - name: RAFT_DATA
               value: /var/lib/raft/data
@@ -158,8 +173,11 @@ spec:
             preStop:
               exec:
                 command: [raft, wait, safe-to-stop, --timeout, 2m]
+          # The node reads this limit, and rejects new keys before it runs out of memory. 1 GiB is
+          # enough for 500 MiB of keys, or for a SQL database of any size.
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
+            requests: { cpu: 100m, memory: 1Gi }
+            limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -168,11 +186,14 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/raft }
             # Imports, exports and restores from standard input need space for temporary files.
-            - { name: tmp, mountPath: /tmp }
-            # Do not use subPath, because the pod would not see a rotated key.
+            # An emptyDir volume would make kubectl drain refuse to evict the pod.
+            - { name: data, mountPath: /tmp, subPath: tmp }
+            # Do not use subPath for a Secret, because the pod would not see a rotation.
+            - { name: secret, mountPath: /etc/raft/cluster, readOnly: true }
             # - { name: backup-key, mountPath: /etc/raft/backup-key, readOnly: true }
       volumes:
-        - { name: tmp, emptyDir: {} }
+        - name: secret
+          secret: { secretName: raft, defaultMode: 0440 }
         # - name: backup-key
         #   secret: { secretName: raft-backup-key, defaultMode: 0440 }
   volumeClaimTemplates:

@@ -1,4 +1,4 @@
-# Gives libSQL clients one URL for a SQL cluster: http://raft-sql:8238.
+# Gives libSQL clients one URL for a SQL cluster: https://raft-sql:8238.
 # Unlike the headless Service in raft.yaml, it sends connections only to pods that are ready.
 apiVersion: v1
 kind: Service

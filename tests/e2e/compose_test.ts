@@ -26,8 +26,13 @@ describe("the container files", () => {
     assert.ok(imageInstructions("Containerfile").some((line) => /^COPY .*LICENSES/.test(line)));
   });
 
+  it("neither put a secret into the image nor open its nodes", () => {
+    assert.doesNotMatch(imageInstructions("Containerfile").join("\n"), /secret|insecure/i);
+    assert.doesNotMatch(JSON.stringify(readComposeFile()), /insecure/i);
+  });
+
   it("publish ports only on loopback", () => {
-    const ports = Object.values(readComposeFile().services).flatMap(({ ports }) => ports);
+    const ports = Object.values(readComposeFile().services).flatMap(({ ports }) => ports ?? []);
     for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:\d+$/);
   });
 
@@ -41,11 +46,11 @@ describe("the container files", () => {
       assert.deepEqual(environment, service.environment);
       assert.deepEqual(healthcheck.test, service.healthcheck.test);
       assert.deepEqual(
-        ports.map((port: Json) => `${port["host_ip"]}:${port.published}:${port.target}`),
+        ports?.map((port: Json) => `${port["host_ip"]}:${port.published}:${port.target}`),
         service.ports,
       );
       assert.deepEqual(
-        volumes.map(({ source, target }: Json) => `${source}:${target}`),
+        volumes.map((one: Json) => `${one.source}:${one.target}${one["read_only"] ? ":ro" : ""}`),
         service.volumes,
       );
     }

@@ -7,12 +7,14 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 
 export interface ComposeService {
-  readonly environment: Readonly<Record<string, string>>;
+  readonly entrypoint?: readonly string[];
+  readonly depends_on?: Readonly<Record<string, { readonly condition: string }>>;
+  readonly environment?: Readonly<Record<string, string>>;
   /** Each has the form `HOST:PUBLISHED:TARGET`. */
-  readonly ports: readonly string[];
-  /** Each has the form `NAME:PATH`. */
+  readonly ports?: readonly string[];
+  /** Each has the form `NAME:PATH` or `NAME:PATH:ro`. */
   readonly volumes: readonly string[];
-  readonly healthcheck: { readonly test: readonly string[] };
+  readonly healthcheck: { readonly test?: readonly string[] };
 }
 
 interface ComposeFile {

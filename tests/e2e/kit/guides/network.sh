@@ -20,15 +20,22 @@ prepare_machine() {
   local folder=$WORLD/machines/$1 entry
   mkdir -p "$folder"/{home,etc,var/lib,var/log,mnt/backups}
   ln -s "$WORLD"/etc/* "$folder/etc/"
-  for entry in hosts raft resolv.conf systemd; do rm -f "$folder/etc/$entry"; done
+  for entry in hosts passwd raft resolv.conf systemd; do rm -f "$folder/etc/$entry"; done
   ln -s "$WORLD/hosts" "$folder/etc/hosts"
-  mkdir -p "$folder/etc/systemd/system"
+  # The service's user is an alias of the scenario's only user.
+  { grep -v ^raft: "$WORLD/etc/passwd"; echo raft:x:0:0::/:; } > "$folder/etc/passwd"
+  mkdir -p "$folder"/etc/{raft,systemd/system}
   for entry in etc var/lib var/log mnt; do mount --bind "$folder/$entry" "/$entry"; done
   mount --bind "$WORLD/backups" /mnt/backups
   echo "$1" | xargs hostname
   ip link set lo up
 }
 export -f prepare_machine
+
+# The workstation of the example cluster has its secret. A script could not set that in the shell.
+configure_cluster() { command configure_cluster "$@" && export RAFT_SECRET_FILE=~/prod.secret; }
+start_cluster() { command start_cluster "$@" && export RAFT_SECRET_FILE=~/prod.secret; }
+export -f configure_cluster start_cluster
 
 # Starts the shell of a machine: node1 has the address 10.0.0.1, and the workstation 10.0.0.100.
 add_machine() {
