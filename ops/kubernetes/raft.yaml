@@ -87,9 +87,9 @@ spec:
             - sh
             - -c
             - |
-              [ "${POD##*-}" -le "$RAFT_VOTERS" ] || export RAFT_EXPECT=0
-              [ -e /proc/net/if_inet6 ] || export RAFT_HTTP="0.0.0.0:${RAFT_HTTP##*:}"
-              exec raft "$@"
+                [ "${POD##*-}" -le "$RAFT_VOTERS" ] || export RAFT_EXPECT=0
+                [ -e /proc/net/if_inet6 ] || export RAFT_HTTP="0.0.0.0:${RAFT_HTTP##*:}"
+                exec raft "$@"
             - raft
           args: [start]
           env:
