@@ -8,7 +8,7 @@ import process from "node:process";
 
 export interface ComposeService {
   readonly entrypoint?: readonly string[];
-  readonly depends_on?: Readonly<Record<string, { readonly condition: string }>>;
+  readonly "depends_on"?: Readonly<Record<string, { readonly condition: string }>>;
   readonly environment?: Readonly<Record<string, string>>;
   /** Each has the form `HOST:PUBLISHED:TARGET`. */
   readonly ports?: readonly string[];

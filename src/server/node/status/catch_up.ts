@@ -17,7 +17,6 @@
 import { isVoter } from "../../../core/consensus/quorum.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Dependencies } from "../dependencies.ts";
-import type { PeerService } from "../peers/peer_service.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 /** The state counts as current if it lags the leader by at most this many election timeouts. */
@@ -28,7 +27,7 @@ const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
 interface Deps extends Dependencies<"clock" | "timing" | "options" | "directory" | "driver"> {
   readonly init: Pick<Initialization, "isJoining">;
-  readonly peers: Pick<PeerService, "hasTlsMismatch">;
+  readonly peers: { readonly hasTlsMismatch: boolean };
 }
 
 export class CatchUp {
