@@ -39,14 +39,21 @@ Each setting takes its value from the first of these sources that sets it:
 
 \`raft config show --explain\` prints each value and its source.
 
-An empty variable counts as not set. An unknown \`RAFT_*\` variable causes a warning.
+An empty variable counts as not set. An unknown \`RAFT_*\` variable causes a warning. If it
+resembles a setting for credentials, backups or the data path, \`raft start\` refuses to start. A flag
+that takes one value cannot be repeated.
 
-Two flags do more than their variable and file key, which are often shared by many commands:
+A command that runs until it is stopped, such as \`raft watch\` or \`raft top\`, ends after
+\`--timeout\` only if it is a flag.
 
-- A client rejects a cluster with another name only if \`--cluster\` is a flag. Otherwise the name
-  only selects one of several clusters on the same port.
-- A command that runs until it is stopped, such as \`raft watch\` or \`raft top\`, ends after
-  \`--timeout\` only if it is a flag.
+## Which cluster a client reaches
+
+- If any source gives a cluster name, the client rejects a cluster with another name (exit code 8).
+- If \`RAFT_ENDPOINTS\` or \`RAFT_CLUSTER\` contradicts the file of the \`--config\` flag, the client
+  exits with code 2, unless a flag gives that setting.
+- The command after \`--\` in \`raft lock\`, \`once\`, \`elect\`, \`lease keep\` and \`watch\` inherits the
+  endpoints, the cluster name and the paths of the credentials as variables. It does not inherit
+  \`--timeout\`.
 
 ## The --config file
 

@@ -8,6 +8,7 @@ import { tokenAt } from "./json_fault.ts";
 
 const LINE_END = 10;
 const SPACE = 32;
+const NUMBER = /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 
 export interface JsonToken {
   readonly text: string;
@@ -84,13 +85,19 @@ export function jsonSourceAt(json: string, path: readonly string[]): string | un
   return source === undefined ? undefined : jsonSourceAt(source, nested);
 }
 
+/** Like {@linkcode findRoundedNumber}, but only for integers without an exponent. */
+export function findRoundedInteger(json: string): JsonToken | undefined {
+  // Fast path: every integer of up to 15 digits is exact.
+  return /\d{16}/.test(json) ? findRoundedNumber(json, /^-?\d+(?:\.0+)?$/) : undefined;
+}
+
 /**
  * Returns the first number that would lose digits as a 64-bit float. The text does not have to be
  * valid JSON.
  */
-export function findRoundedNumber(json: string): JsonToken | undefined {
+export function findRoundedNumber(json: string, form: RegExp = NUMBER): JsonToken | undefined {
   for (const token of tokenizeJson(json)) {
-    if (!/^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(token.text)) continue;
+    if (!form.test(token.text)) continue;
     const parsed = String(Number(token.text));
     if (significantDigits(parsed) !== significantDigits(token.text)) return token;
   }

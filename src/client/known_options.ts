@@ -157,11 +157,7 @@ function withForwardedOptions(known: KnownOptions): KnownOptions {
 }
 
 export const OPTIONS = {
-  client: defineCallOptions("RaftClient", CLIENT, [
-    "followRestore",
-    "isNameRequired",
-    "isAdministrative",
-  ]),
+  client: defineCallOptions("RaftClient", CLIENT, ["followRestore", "isAdministrative"]),
   tlsTexts: defineCallOptions("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
   tlsFiles: defineCallOptions("tls", [
     "directory",

@@ -17,7 +17,11 @@ describe("raft in a deleted folder", () => {
       assert.match(locked.stdout, /2$/);
       // These paths would exist if they were resolved against the binary's directory.
       for (
-        const line of ["raft put key @raft", "raft log info .", "raft start --id 1 --bootstrap"]
+        const line of [
+          "raft put key --file raft",
+          "raft log info .",
+          "raft start --id 1 --bootstrap",
+        ]
       ) {
         const refused = await inDeleted(line);
         assertExit(refused, 3);

@@ -41,8 +41,10 @@ export interface SettingMetadata {
   readonly isHidden?: boolean;
   /** The values that shell completion offers. */
   readonly choices?: readonly string[];
-  /** True if repeating the flag appends to a list instead of replacing the value. */
+  /** True if repeating the flag appends to a list. Otherwise a second value is an error. */
   readonly isList?: boolean;
+  /** True if `--flag=VALUE` is refused, so that one argument of untrusted text cannot set it. */
+  readonly needsSeparateValue?: boolean;
   /** True if this last positional argument takes all remaining arguments. */
   readonly isRest?: boolean;
   /** True if this last positional argument takes only the arguments after `--`. */

@@ -66,9 +66,7 @@ export let sharedPortOf: (port: RaftPort) => SharedPort;
  * one cluster cannot lock out the others. Everything else is separate, including the ports of the
  * HTTP and etcd APIs. A node can stop and start again without affecting the others.
  *
- * A client without a `clusterName` reaches the unnamed cluster, if there is one. If the port has
- * only one cluster, the CLI checks `--cluster` but ignores `RAFT_CLUSTER`, because that variable
- * may have been set for `raft start`.
+ * A client without a `clusterName` reaches the unnamed cluster, if there is one.
  *
  * Each cluster has these costs:
  *

@@ -13,6 +13,7 @@
  * @module
  */
 import { InternalError, InvalidRequestError, RaftError } from "../../base/errors.ts";
+import { findRoundedInteger } from "../../base/json_source.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion } from "../../base/types.ts";
 import { annotate, splitAnnotation } from "./annotations.ts";
 import {
@@ -56,6 +57,8 @@ export interface Request {
 
 /** JSON of this length cannot exceed the nesting limit. Without tags, it needs no decoding. */
 const SHALLOW_LENGTH_MAX = 400;
+
+const DIGITS_SHOWN_MAX = 40;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -121,6 +124,22 @@ export function parseRequest(annotated: string): Request {
 
 export function decodeRequest(bytes: Uint8Array): Request {
   return parseRequest(decodeUtf8OrEmpty(bytes));
+}
+
+/**
+ * Throws if parsing would change an integer in a new request. Logged commands are not checked,
+ * because they must apply as they did when they were accepted.
+ */
+export function refuseRoundedInteger({ text }: Request): void {
+  const rounded = findRoundedInteger(text)?.text;
+  if (rounded === undefined) return;
+  const shown = rounded.length > DIGITS_SHOWN_MAX
+    ? `${rounded.slice(0, DIGITS_SHOWN_MAX)}…`
+    : rounded;
+  throw new Error(
+    `the integer ${shown} would be rounded as a JSON number: send it as a string, or as ` +
+      `{"$bigint": "${shown}"}`,
+  );
 }
 
 export function messageOf(thrown: unknown): string {

@@ -7,7 +7,7 @@ import { formatSize } from "../../core/config/units.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { TooLargeError } from "../../base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
-import { toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
+import { escapeBytes, toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
 import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
 
 const SHOWN_MAX = 60;
@@ -64,6 +64,12 @@ export function printable(bytes: Uint8Array): string {
 /** Like `printable`, but keeps line breaks and tabs. Use it for text that can quote stored data. */
 export function printableLines(text: string): string {
   return text.replace(/[^\P{Cc}\n\t]/gu, (control) => printable(toBytes(control)));
+}
+
+/** Like `printableLines`, and also escapes each byte that is not valid UTF-8. */
+export function printableValue(bytes: Uint8Array): string {
+  return printableLines(escapeBytes(bytes))
+    .replace(/\p{Cs}/gu, (escaped) => `\\x${toBytes(escaped)[0]!.toString(16)}`);
 }
 
 /** Quotes bytes as a single shell argument that the user can copy and paste. */

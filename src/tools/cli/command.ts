@@ -156,6 +156,8 @@ export interface CommandContext {
 export interface CommandInput<A extends SettingShape, O extends SettingShape> {
   readonly arguments: SettingValues<A>;
   readonly options: SettingValues<O>;
+  /** True if the last argument follows `--`. */
+  readonly followsDashes?: boolean;
 }
 
 export interface CommandDeclaration<A extends SettingShape, O extends SettingShape> {

@@ -31,6 +31,7 @@ import {
   toErrorReport,
 } from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
+import { refuseConflictingSources } from "./settings/conflicting_sources.ts";
 import {
   expandArguments,
   findHomePaths,
@@ -77,6 +78,8 @@ export interface RunOptions {
   readonly signal?: AbortSignal;
   /** The global flags of the enclosing `raft shell`. Flags on this command line override them. */
   readonly inheritedFlags?: RawFlags;
+  /** The configuration file of the enclosing `raft shell`, unless this line has its own. */
+  readonly inheritedFile?: ConfigurationFile | null;
   /** Default: the catalogue of the session. */
   readonly catalogue?: Catalogue;
 }
@@ -161,8 +164,7 @@ export class LineSession {
       });
       const { requestId } = parsed.optionFlags;
       if (typeof requestId === "string") failed = { ...failed, requestId };
-      const flags = { ...inherited, ...parsed.globalFlags };
-      const sources = await this.#readSettingSources(parsed, flags);
+      const sources = await this.#readSettingSources(parsed, options);
       const secret = readVariable(host.environment, SECRET_VARIABLE);
       const globals = { ...resolveSettings(globalSettings, sources), secret };
       color = globals.color;
@@ -251,8 +253,9 @@ export class LineSession {
     return { output, errors, style, errorStyle };
   }
 
-  async #readSettingSources(parsed: ParsedLine, flags: RawFlags): Promise<SettingSources> {
+  async #readSettingSources(parsed: ParsedLine, options: RunOptions): Promise<SettingSources> {
     const { environment, files } = this.#options.host;
+    const flags = { ...options.inheritedFlags, ...parsed.globalFlags };
     const given = flags["config"] ?? readVariable(environment, "RAFT_CONFIG");
     // Expand the path of the configuration file first, and only once.
     const configFields = resolveFields(globalSettings, {
@@ -264,9 +267,12 @@ export class LineSession {
     const configPaths = await findHomePaths(configFields, this.#homeContext());
     const path = configPaths.get("config") ?? given;
     const hasFile = typeof path === "string" && path !== "";
-    const file = hasFile
-      ? await (await import("./settings/read_configuration.ts")).readConfigurationFile(files, path)
-      : null;
+    // The shell reads its file only once, so that all its lines use the same cluster.
+    let file = parsed.globalFlags["config"] === undefined ? options.inheritedFile ?? null : null;
+    if (file === null && hasFile) {
+      const { readConfigurationFile } = await import("./settings/read_configuration.ts");
+      file = await readConfigurationFile(files, path);
+    }
     const paths = await this.#findHomePaths(parsed, { flags, environment, file });
     return { flags, environment, file, paths: new Map([...configPaths, ...paths]) };
   }
@@ -308,6 +314,7 @@ export class LineSession {
     const variables = mayNeedWarnings(environment)
       ? await import("./settings/variable_warnings.ts")
       : null;
+    if (command?.name === "start") variables?.refuseMisspelledProtection(environment);
     const warnings = variables?.unknownVariableWarnings(environment, { isQuiet: globals.quiet });
     for (const warning of warnings ?? []) this.#log(warning);
     if (globals.quiet) return;
@@ -335,7 +342,7 @@ export class LineSession {
 
   async #runCommand(line: RunningCommand): Promise<CommandResult> {
     const { parsed, globals, sources, catalogue } = line;
-    const { command } = parsed;
+    const { command, followsDashes } = parsed;
     if (command === null) {
       const { style } = this.#renderer(globals.color);
       const { helpPage } = await import("./line/help.ts");
@@ -362,7 +369,7 @@ export class LineSession {
     });
     const checked = checkArguments(command, values);
     const context = this.#createContext(line, command);
-    const running = command.run(context, { arguments: checked, options });
+    const running = command.run(context, { arguments: checked, options, followsDashes });
     const { signal } = line.options;
     const mayAbandon = signal !== undefined && command.reportsInterrupt !== true;
     const ended = mayAbandon ? this.#awaitUnlessAborted(line, running, signal) : running;
@@ -415,10 +422,11 @@ export class LineSession {
     // busy host.
     let { startMs } = line;
     let isLoaded = false;
-    const connection: ConnectionSettings = {
+    // This is lazy, because it can fail, and only commands that act as a client need it.
+    const connection = (): ConnectionSettings => ({
       ...connectionSettings(globals, sources),
       ...isAdministrative(command.name) && { isAdministrative: true },
-    };
+    });
     const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
     const connect = async (): Promise<Cluster> => {
       // Reject a zero timeout only here. It is allowed in the configuration file of a command that
@@ -426,7 +434,7 @@ export class LineSession {
       if (globals.timeoutMs === 0) {
         throw new UsageError('--timeout: Cannot use "0" as a duration: expected at least 1ms');
       }
-      const cluster = await this.#connectCluster(connection);
+      const cluster = await this.#connectCluster(connection());
       if (!isLoaded) startMs = host.nowMs();
       isLoaded = true;
       if (host.standardError.isTerminal && !globals.quiet) {
@@ -461,7 +469,9 @@ export class LineSession {
         ];
       },
       runtime: () => this.#detectRuntime(),
-      connection,
+      get connection() {
+        return connection();
+      },
       cluster: connect,
       remainingMs,
       info,
@@ -484,9 +494,9 @@ export class LineSession {
       runLine: (words, { flags, ...given }) => {
         // Each nested command line has its own notice.
         line.waitingNotice?.end();
-        const { config: _config, help: _help, field: _field, ...own } = sources.flags;
-        const inheritedFlags = { ...own, ...flags };
-        return this.run(words, { catalogue, ...given, isInShell: true, inheritedFlags });
+        const { help: _help, field: _field, ...own } = sources.flags;
+        const inherited = { inheritedFlags: { ...own, ...flags }, inheritedFile: sources.file };
+        return this.run(words, { catalogue, ...given, isInShell: true, ...inherited });
       },
     };
   }
@@ -517,12 +527,10 @@ export class LineSession {
   }
 }
 
-function connectionSettings(globals: GlobalValues, { flags }: SettingSources): ConnectionSettings {
+function connectionSettings(globals: GlobalValues, sources: SettingSources): ConnectionSettings {
+  refuseConflictingSources(sources);
   const { endpoints, cluster: clusterName = "" } = globals;
-  // Require a matching cluster name only if it was given as a flag. A name from the environment or
-  // the configuration file may be intended for `raft start`.
-  const isNameRequired = clusterName !== "" && flags["cluster"] !== undefined;
-  return { endpoints, clusterName, isNameRequired, tls: tlsFilesOf(globals) };
+  return { endpoints, clusterName, tls: tlsFilesOf(globals) };
 }
 
 /** Wraps a stream so that it behaves like a closed pipe after `signal` is aborted. */

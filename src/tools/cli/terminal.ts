@@ -134,9 +134,17 @@ export async function readStandardInput(
   instead: readonly string[],
   bytesMax = Infinity,
 ): Promise<Uint8Array> {
+  return await readUpTo(requireStandardInput(host, instead), bytesMax);
+}
+
+/** Joins the chunks, but stops early after more than `bytesMax` bytes. */
+export async function readUpTo(
+  input: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of requireStandardInput(host, instead)) {
+  for await (const chunk of input) {
     chunks.push(chunk);
     bytes += chunk.length;
     if (bytes > bytesMax) break;

@@ -56,7 +56,7 @@ describe("process 1", () => {
       // Opening the pipe waits until raft reads the value.
       const command = inContainer(`exec 3> value; kill -${signal} 1; exec sleep 600`);
       assertExit(await runRaft(["value"], { command: ["mkfifo"], folder: folder.path }), 0);
-      const words = ["put", "key", "@value"];
+      const words = ["put", "key", "--file", "value"];
       assertExit(await resultOf(startRaft(words, { command, folder: folder.path }), words), exit);
     }
   });

@@ -5,6 +5,7 @@ import { eventually } from "./eventually.ts";
 import { type Ending, OwnProcess, type SignalName } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
 import { tlsVariablesOf } from "./tls_everywhere.ts";
+import { overrideFlags } from "../../kit/override_flags.ts";
 
 /** Asserts that a node exited cleanly after SIGTERM or SIGINT. */
 export function assertStopped(ending: Ending, log: string): void {
@@ -77,9 +78,11 @@ export class TestNode {
       command: [
         ...this.#prefix,
         ...this.command,
-        ...["start", "--id", String(this.id), "--data", this.dataPath],
-        ...["--ready-file", this.#readyPath, "--log-format", "text", "--stop-with-input"],
-        ...flags,
+        ...overrideFlags([
+          ...["start", "--id", String(this.id), "--data", this.dataPath],
+          ...["--ready-file", this.#readyPath, "--log-format", "text", "--stop-with-input"],
+          ...flags,
+        ]),
       ],
       logPath: this.logPath,
       environment: { ...cleanEnvironment(), ...tlsVariablesOf(this.id), ...this.#variables },

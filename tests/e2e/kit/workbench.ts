@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OwnProcess } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
+import { overrideFlags } from "../../kit/override_flags.ts";
 
 /** A temporary folder in which a test starts nodes with arbitrary arguments. */
 export class Workbench {
@@ -20,7 +21,7 @@ export class Workbench {
     variables: Readonly<Record<string, string>> = {},
   ): OwnProcess {
     const process = new OwnProcess({
-      command: [...raftCommand, "start", "--log-format", "text", ...args],
+      command: [...raftCommand, "start", ...overrideFlags(["--log-format", "text", ...args])],
       logPath: this.path(`${name}.log`),
       environment: { ...cleanEnvironment(), ...variables },
       folder: this.folder,

@@ -46,6 +46,27 @@ function scripted(initialState: object) {
 }
 
 describe("a typed state machine", () => {
+  it("refuses a new request with an integer that JSON would round, but applies a logged one", () => {
+    const machine = defineStateMachine({ id: 0 })
+      .command("set", z.any(), (state, id) => state.id = id)
+      .query("echo", z.any(), (_, id) => id)
+      .create();
+    for (const input of ["9007199254740993", '[{"id": -12345678901234567890.0}]']) {
+      assert.match(machine.refusal!(bytesOf(`{"set": ${input}}`))!, /\$bigint/);
+      const response = machine.query(bytesOf(`{"echo": ${input}}`), CONTEXT);
+      assert.throws(() => decodeResponse(response), InvalidRequestError);
+    }
+    const exact = [
+      "9007199254740992",
+      String(2 ** 60),
+      '"9007199254740993"',
+      "0.10000000000000001",
+    ];
+    for (const input of exact) assert.equal(machine.refusal!(bytesOf(`{"set": ${input}}`)), null);
+    const logged = machine.apply(bytesOf('{"set": 9007199254740993}'), CONTEXT);
+    assert.equal(decodeResponse(logged), 2 ** 53);
+  });
+
   it("restores every supported type from a snapshot, and returns it as a result", async () => {
     const state = {
       json: { list: [1, "\ud800", null, true], $ref: 0, $$map: [], "": {} },

@@ -194,7 +194,7 @@ export class FakeCluster implements Cluster {
   /** Only the addresses in `statuses` are reachable. */
   async status({ endpoint }: { readonly endpoint?: string } = {}): Promise<NodeStatus> {
     this.#record("status", { endpoint });
-    const there = this.statuses.find(({ address }) => address === endpoint);
+    const there = this.statuses.find(({ address }) => address === (endpoint ?? address));
     if (there?.status) return await Promise.resolve(there.status);
     throw new UnreachableError(`Cannot ask ${endpoint}: connection refused`);
   }

@@ -31,7 +31,7 @@ describe("LineSession", () => {
   it("prints a binary value raw, and as base64 in JSON", async () => {
     const host = new FakeHost();
     host.files.contents.set("f", Uint8Array.of(0, 255, 10));
-    const { cluster } = await runLine("put k @f", { host });
+    const { cluster } = await runLine("put k --file f", { host });
     const raw = await runLine("get k", { cluster });
     assert.deepEqual([...raw.host.standardOutput.chunks[0]!], [0, 255, 10]);
     const field = await runLine("get k --field value", { cluster });
@@ -151,7 +151,7 @@ describe("LineSession", () => {
     assert.deepEqual(cluster.asked, []);
     const host = new FakeHost();
     host.files.contents.set("f", new Uint8Array(8 * 2 ** 20 + 1));
-    assert.equal((await runLine("put k @f", { host })).exit, 10);
+    assert.equal((await runLine("put k --file f", { host })).exit, 10);
     assert.equal((await runLine(["put", "", "v"])).exit, 2);
   });
 

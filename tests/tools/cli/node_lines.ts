@@ -1,5 +1,6 @@
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { LineWorld, type RunningLine } from "./line_world.ts";
+import { overrideFlags } from "../../kit/override_flags.ts";
 
 export function nodeAddress(id: number): string {
   return `node-${id}:7238`;
@@ -18,7 +19,7 @@ export class NodeLines extends LineWorld {
     const machine = this.#machines.get(id) ?? this.world.addMachine(`node-${id}`);
     this.#machines.set(id, machine);
     const line = `start --id ${id} --listen ${nodeAddress(id)} --log-level error`;
-    const running = this.start(flags === "" ? line : `${line} ${flags}`, machine);
+    const running = this.start(overrideFlags(`${line} ${flags}`.trimEnd().split(" ")), machine);
     this.endpoints = [...this.#machines.keys()].filter((one) => this.isUp(one)).map(nodeAddress);
     return running;
   }

@@ -67,10 +67,10 @@ describe("~ at the start of a path", () => {
     }
   });
 
-  it("is expanded in file arguments and @FILE, but not in keys or values", async () => {
+  it("is expanded in file arguments and --file, but not in keys or values", async () => {
     const host = hostWith({ "/users/ann/t": "then put a 1", "/users/ann/v": "2" });
     assert.equal((await runLine("txn ~/t", { host })).exit, 0);
-    const { cluster } = await runLine("put ~/k @~/v", { host });
+    const { cluster } = await runLine("put ~/k --file ~/v", { host });
     await runLine("put literal ~/v", { host, cluster });
     assert.equal((await runLine("get ~/k", { cluster })).output, "2");
     assert.equal((await runLine("get literal", { cluster })).output, "~/v");

@@ -14,6 +14,7 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { readOptions } from "../key_value_requests.ts";
 import { isSqlRule, SQL_RULE_PREFIX } from "../../../client/key_value/sql_rule.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
+import { clusterLabel } from "../cluster/cluster_label.ts";
 import { askYesNo } from "../terminal.ts";
 import { fetchMembership } from "../cluster/member_change.ts";
 
@@ -81,7 +82,9 @@ async function confirmFirstRule(context: CommandContext): Promise<void> {
   if ((await keyValue.access({ timeoutMs: context.remainingMs() })).rules.length > 0) return;
   const effect = "first rule cuts off every SQL client that has no grant and is not an operator";
   const canAsk = host.standardInput.isTerminal && host.standardError.isTerminal && !isInShell;
-  if (canAsk && await askYesNo(host, `The ${effect}. Add it?`)) return;
+  if (canAsk && await askYesNo(host, `The ${effect}. Add it to ${await clusterLabel(context)}?`)) {
+    return;
+  }
   throw new CommandFailure("the access rule was not added", {
     exit: ExitCode.refused,
     why: [`the ${effect}`],

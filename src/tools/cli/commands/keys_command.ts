@@ -14,7 +14,7 @@ import {
 } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { InvalidRequestError } from "../../../base/errors.ts";
-import { TTL_MS_MAX } from "../../../base/limits.ts";
+import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import {
   type KvCondition,
@@ -43,14 +43,15 @@ import {
   writeOptions,
 } from "../key_value_requests.ts";
 import { commandHint } from "../line/suggested_command.ts";
-import { readValue } from "../value_argument.ts";
+import { readValue, valueSettings } from "../value_argument.ts";
 import { getHistory } from "./get_history.ts";
 
 export const get = declareCommand({
   name: "get",
   summary: "Read a key",
   description: "Prints the value. If the output is piped, it is exactly the stored bytes. On a " +
-    "terminal, a newline is added. Exits with code 3 if the key does not exist.\n\nReads are " +
+    "terminal, control characters are escaped, and a newline is added. " +
+    "Exits with code 3 if the key does not exist.\n\nReads are " +
     "linearizable by default: they see every write that was acknowledged before the read " +
     "started. Use --consistency to change that.\n\nWith --history, it lists the writes, " +
     "deletions and expiries of the key, newest first, as far back as the cluster retains them " +
@@ -149,7 +150,7 @@ const putOptions = settings({
     min: 1,
   })),
   previous: toggle({ summary: "Show the previous value" }),
-  literal: toggle({ summary: "Use VALUE literally, even if it is - or begins with @" }),
+  ...valueSettings("VALUE"),
   requestId: requestIdSetting(),
 });
 
@@ -193,7 +194,7 @@ export const put = declareCommand({
     "command with the --request-id from the error message. The write is never applied twice.",
   examples: {
     "raft put greeting hello": "write",
-    "raft put photo @photo.jpg": "from a file",
+    "raft put photo --file photo.jpg": "from a file",
     "date | raft put now -": "read the value from standard input",
     'raft put --literal -- "$key" "$value"':
       "store the variables as they are, even if they begin with - or @",
@@ -203,20 +204,22 @@ export const put = declareCommand({
   },
   arguments: settings({
     key: data({ placeholder: "KEY", summary: "The key" }),
-    value: data({
-      placeholder: "VALUE",
-      summary: "The value; - reads standard input, @FILE reads a file",
-    }),
+    value: optional(data({ placeholder: "VALUE", summary: "The value; - reads standard input" })),
   }),
   options: putOptions,
-  async run(context, { arguments: { key, value }, options }) {
+  async run(context, { arguments: { key, value }, options, followsDashes = false }) {
     const bytes = keyBytes(key);
     const condition = conditionFromFlags(options);
     const lifetime = lifetimeFromFlags(options);
     const valueBytes = checkValue(
-      await readValue(context, value, {
+      await readValue(context, {
         command: "put KEY",
-        isLiteral: options.literal,
+        placeholder: "VALUE",
+        argument: value,
+        followsDashes,
+        file: options.file,
+        literal: options.literal,
+        bytesMax: VALUE_BYTES_MAX,
       }),
     );
     const { keyValue } = await context.cluster();
@@ -241,7 +244,9 @@ export const put = declareCommand({
       index,
       ...(options.previous ? { previous: before } : {}),
     };
-    const was = before === null ? "" : `, was ${before.value} (revision ${before.revision})`;
+    const was = previous === null
+      ? ""
+      : `, was ${printable(previous.value)} (revision ${previous.revision})`;
     const what = created ? "created" : "updated";
     const text = `${what} ${printable(bytes)}, revision ${revision}${was}`;
     return { document, text, quietText: options.previous ? text : "" };

@@ -3,16 +3,16 @@
  * opaque bytes.
  */
 import { orElse } from "../../../base/or_else.ts";
-import { data, settings, toggle } from "../../../core/config/settings.ts";
+import { data, optional, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
 import { toBase64 } from "../../../base/runtime/base64.ts";
-import { declareCommand } from "../command.ts";
+import { type CommandContext, type CommandInput, declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
-import { readValue } from "../value_argument.ts";
+import { readValue, valueSettings } from "../value_argument.ts";
 
 function resultFields(bytes: Uint8Array) {
   const text = toText(bytes);
@@ -37,7 +37,7 @@ function requireCustomMachine(response: Uint8Array): void {
   );
 }
 
-/** The exit code for `--fail`. A response in another format than the typed one is a success. */
+/** A response in another format than the typed one is a success. */
 async function typedExitCode(response: Uint8Array): Promise<ExitCode> {
   const { failureKindOf } = await import("../../../stores/typed/messages.ts");
   const kind = failureKindOf(response);
@@ -46,46 +46,60 @@ async function typedExitCode(response: Uint8Array): Promise<ExitCode> {
 }
 
 function bytesArgument(summary: string) {
-  return settings({ bytes: data({ placeholder: "BYTES", summary }) });
+  return settings({ bytes: optional(data({ placeholder: "BYTES", summary })) });
 }
 
-const literal = toggle({
-  summary: "Use BYTES literally, even if it is - or begins with @",
-});
+const requestSettings = {
+  ...valueSettings("BYTES"),
+  fail: toggle({ summary: "No effect: a typed failure always sets the exit code", isHidden: true }),
+};
 
-const fail = toggle({
-  summary: "Exit with code 4 if a typed handler throws, and with code 2 if a query is invalid",
-});
+type RequestInput = CommandInput<ReturnType<typeof bytesArgument>["shape"], typeof requestSettings>;
+
+function readRequest(
+  context: CommandContext,
+  command: string,
+  input: RequestInput,
+): Promise<Uint8Array> {
+  const { arguments: { bytes }, options: { file, literal }, followsDashes = false } = input;
+  return readValue(context, {
+    command,
+    placeholder: "BYTES",
+    argument: bytes,
+    followsDashes,
+    file,
+    literal,
+    bytesMax: ENTRY_BYTES_MAX,
+  });
+}
 
 export const propose = declareCommand({
   name: "propose",
   isWrite: true,
   summary: "Send a command to a custom state machine",
   description: "For clusters started with raft start --state-machine. Prints the result of the " +
-    "command. If the output is piped, it is exactly the result's bytes.\n\nIf the response is " +
+    "command. If the output is piped, it is exactly the result's bytes. The exit code is 4 if " +
+    "the handler of a typed state machine throws, and 2 if the command is invalid.\n\n" +
+    "If the response is " +
     "lost (exit code 7), repeat the command with the --request-id from the error message. It is " +
     "never applied twice.",
   examples: {
     "raft propose 5": "send the text 5",
-    "raft propose @order.json --fail && ship": "send a file, and stop if the handler throws",
+    "raft propose --file order.json && ship": "send a file, and stop if the handler throws",
     "encode order | raft propose - | decode":
       "read the command from standard input, and pipe the result",
   },
-  arguments: bytesArgument("The command; - reads standard input, @FILE reads a file"),
-  options: settings({ literal, fail, requestId: requestIdSetting() }),
-  async run(context, { arguments: { bytes }, options }) {
-    const command = await readValue(context, bytes, {
-      command: "propose",
-      isLiteral: options.literal,
-      bytesMax: ENTRY_BYTES_MAX,
-    });
+  arguments: bytesArgument("The command; - reads standard input"),
+  options: settings({ ...requestSettings, requestId: requestIdSetting() }),
+  async run(context, input) {
+    const command = await readRequest(context, "propose", input);
     const cluster = await context.cluster();
     const { result, index, term, duplicate } = await cluster.propose(
       command,
-      writeOptions(context, options.requestId),
+      writeOptions(context, input.options.requestId),
     );
     requireCustomMachine(result);
-    const exit = options.fail ? await typedExitCode(result) : ExitCode.ok;
+    const exit = await typedExitCode(result);
     return { document: { ...resultFields(result), index, term, duplicate }, text: result, exit };
   },
 });
@@ -95,19 +109,16 @@ export const query = declareCommand({
   summary: "Send a read-only query to a custom state machine",
   description: "For clusters started with raft start --state-machine. Prints the result of the " +
     "query. If the output is piped, it is exactly the result's bytes. Queries are linearizable " +
-    "by default; use --consistency to change that.",
+    "by default; use --consistency to change that. The exit code is 4 if the handler of a typed " +
+    "state machine throws, and 2 if the query is invalid.",
   examples: {
     "raft query total": "send the text total",
     "raft query '' --consistency stale": "an empty query, served by any node",
   },
-  arguments: bytesArgument("The query; - reads standard input, @FILE reads a file"),
-  options: settings({ literal, fail }),
-  async run(context, { arguments: { bytes }, options }) {
-    const request = await readValue(context, bytes, {
-      command: "query",
-      isLiteral: options.literal,
-      bytesMax: ENTRY_BYTES_MAX,
-    });
+  arguments: bytesArgument("The query; - reads standard input"),
+  options: settings(requestSettings),
+  async run(context, input) {
+    const request = await readRequest(context, "query", input);
     const cluster = await context.cluster();
     const response = await cluster.query(request, readOptions(context));
     const { result, servedBy, index, ageMs } = response;
@@ -119,7 +130,7 @@ export const query = declareCommand({
       index,
       ...(isStale ? { ageMs } : {}),
     };
-    const exit = options.fail ? await typedExitCode(result) : ExitCode.ok;
+    const exit = await typedExitCode(result);
     return { document, text: result, exit };
   },
 });

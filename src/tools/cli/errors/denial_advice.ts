@@ -50,6 +50,7 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
   ["other_user", [OTHER_USER_FIX]],
   ["wrong_cluster", [
     "correct or omit --cluster, or connect to a node of the intended cluster: -e HOST:PORT",
+    "the name can also come from RAFT_CLUSTER or the configuration file: raft config show --explain",
   ]],
 ];
 

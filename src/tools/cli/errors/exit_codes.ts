@@ -78,7 +78,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
     name: "condition",
     meaning: "A condition was not met: a comparison failed, the key exists, the cluster is " +
       "degraded (health), the timeout expired (wait), another membership change is in progress " +
-      "(member), a typed handler threw (--fail), or the new code failed a check (rehearse)",
+      "(member), a typed handler threw (propose, query), or the new code failed a check (rehearse)",
     retry: "depends on the condition",
     advice: [
       "read the current value: raft get KEY -o json",
@@ -172,7 +172,7 @@ const programExitCodes: readonly ExitCodeMeaning[] = [
   {
     code: ExitCode.notAcquired,
     name: "not_acquired",
-    meaning: "With -- CMD: the lock was not acquired",
+    meaning: "With -- CMD: the lock was not acquired, or a due job was not run (once)",
   },
   { code: ExitCode.ownFailure, name: "own_failure", meaning: "With -- CMD: raft itself failed" },
   { code: 126, name: "not_executable", meaning: "With -- CMD: the command cannot be executed" },

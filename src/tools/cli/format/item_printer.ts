@@ -4,6 +4,7 @@
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
+import { printableLines } from "../bytes_text.ts";
 import { formatField, formatJson, type JsonObject, NoSuchFieldError, readField } from "./json.ts";
 
 export interface ItemOptions {
@@ -62,7 +63,8 @@ export class ItemPrinter {
 
   #addField(document: JsonObject, field: string): void {
     try {
-      this.#bufferedText += formatField(readField(document, field));
+      const text = formatField(readField(document, field));
+      this.#bufferedText += this.#output.isTerminal ? printableLines(text) : text;
       this.#hasField = true;
     } catch (error) {
       if (!(error instanceof NoSuchFieldError)) throw error;

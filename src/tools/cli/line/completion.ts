@@ -21,10 +21,10 @@ interface CompletionNode {
   /** The subcommands or argument values that can follow, each with its description. */
   readonly words: readonly (readonly [string, string])[];
   /**
-   * Where the arguments take file names: nowhere (`none`), directly (`named`), as `@FILE`
-   * (`behind_at`) or after `--` (`program`).
+   * Where the arguments take file names: nowhere (`none`), directly (`named`) or after `--`
+   * (`program`).
    */
-  readonly files: "none" | "named" | "behind_at" | "program";
+  readonly files: "none" | "named" | "program";
   readonly flags: readonly SettingField[];
 }
 
@@ -40,9 +40,7 @@ function takesPath({ placeholder }: SettingField): boolean {
 function fileCompletionMode(command: Command): CompletionNode["files"] {
   const fields = fieldsOf(command.arguments);
   if (fields.some(takesPath)) return "named";
-  if (fields.some(({ isProgram }) => isProgram)) return "program";
-  const takesBytes = fields.some(({ placeholder = "" }) => /^(?:VALUE|BYTES)$/.test(placeholder));
-  return takesBytes ? "behind_at" : "none";
+  return fields.some(({ isProgram }) => isProgram) ? "program" : "none";
 }
 
 /** Returns a node for the top level, and for every group, command and `help GROUP`. */
@@ -150,7 +148,7 @@ _raft_find_files() {
 _raft_quote_files() {
   local i quoted
   for i in "\${!COMPREPLY[@]}"; do
-    printf -v quoted "%s%q" "$1" "\${COMPREPLY[i]}"
+    printf -v quoted "%q" "\${COMPREPLY[i]}"
     if [[ -d \${COMPREPLY[i]} ]]; then quoted+=/; fi
     COMPREPLY[i]=$quoted
   done
@@ -158,7 +156,7 @@ _raft_quote_files() {
 _raft_files() {
   _raft_find_files "$1"
   if type compopt &> /dev/null; then compopt -o filenames 2> /dev/null
-  else _raft_quote_files ""
+  else _raft_quote_files
   fi
 }
 _raft() {
@@ -183,13 +181,7 @@ ${bashCommandCases(nodes)}
     -*) COMPREPLY=($(compgen -W "$flags" -- "$current")); return ;;
     *) COMPREPLY=($(compgen -W "$names" -- "$current")) ;;
   esac
-  case "$files $current" in
-    "named "*) _raft_files "$current" ;;
-    "behind_at @"*)
-      compopt -o nospace 2> /dev/null
-      _raft_find_files "\${current#@}"
-      _raft_quote_files @ ;;
-  esac
+  if [[ $files == named ]]; then _raft_files "$current"; fi
 }
 complete -F _raft raft
 `;
@@ -246,10 +238,7 @@ ${zshCases(nodes)}
     -*) _describe -t flags flag flags; return ;;
     *) (( $#names )) && _describe -t commands command names ;;
   esac
-  case "$files" in
-    named) _files ;;
-    behind_at) compset -P @ && _files ;;
-  esac
+  if [[ "$files" == named ]]; then _files; fi
 }
 compdef _raft raft
 `;
@@ -273,10 +262,6 @@ function fishFlag(field: SettingField, condition: string): string {
   ].filter((part) => part !== "").join(" ");
 }
 
-/** Fish code that completes the file name in a value of the form `@FILE`. */
-const FISH_AT = "(string match -q '@*' -- (commandline -ct); and " +
-  "printf '@%s\\n' (__fish_complete_path (string sub -s 2 -- (commandline -ct))))";
-
 function fishScript(nodes: readonly CompletionNode[]): string {
   const groups = new Set(
     nodes.map(({ path }) => path.split(" ")).filter(({ length }) => length > 1)
@@ -298,7 +283,6 @@ function fishScript(nodes: readonly CompletionNode[]): string {
       const behind = [...command, "contains -- -- (commandline -opc)"].join("; and ");
       lines.push(`complete -c raft -n ${fishQuote(behind)} -F`);
     }
-    if (files === "behind_at") lines.push(`complete -c raft ${condition} -a ${fishQuote(FISH_AT)}`);
     for (const [word, summary] of words) {
       lines.push(`complete -c raft ${condition} -a ${word} -d ${fishQuote(summary)}`);
     }

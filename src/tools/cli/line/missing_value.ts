@@ -31,19 +31,31 @@ function flagAwaitingValue(word: string, flags: readonly SettingField[]): Settin
   return undefined;
 }
 
+function rejectAttachedValue(word: string, flags: readonly SettingField[]): void {
+  const field = flags.find(({ flag, needsSeparateValue }) =>
+    needsSeparateValue && word.startsWith(`--${flag}=`)
+  );
+  if (field === undefined) return;
+  throw new UsageError(`Cannot attach a value to --${field.flag} with =`, {
+    why: ["text from a single shell variable could otherwise act as this flag"],
+    fix: [`write --${field.flag} ${field.placeholder}`, "if it is a value, put -- before it"],
+  });
+}
+
 /**
  * Throws a `UsageError` if a flag is followed by another known flag instead of its value. Any other
- * value is valid, even if it starts with a dash.
+ * value is valid, even if it starts with a dash. Also enforces `needsSeparateValue`.
  */
 export function rejectFlagAsValue(words: readonly string[], flags: readonly SettingField[]): void {
-  for (let position = 0; position < words.length - 1; position += 1) {
+  for (let position = 0; position < words.length; position += 1) {
     const word = words[position]!;
     if (word === "--") return;
+    rejectAttachedValue(word, flags);
     const field = word.startsWith("-") ? flagAwaitingValue(word, flags) : undefined;
     if (field === undefined) continue;
     position += 1;
-    const value = words[position]!;
-    if (flagNamed(value, flags) === undefined) continue;
+    const value = words[position];
+    if (value === undefined || flagNamed(value, flags) === undefined) continue;
     const flag = `--${field.flag}`;
     throw new UsageError(`${flag} needs a value, but is followed by the flag ${value}`, {
       fix: [

@@ -36,9 +36,26 @@ export interface ParsedLine {
   readonly globalFlags: RawFlags;
   readonly optionFlags: RawFlags;
   readonly argumentValues: RawFlags;
+  /** True if the last argument follows `--`. */
+  readonly followsDashes: boolean;
 }
 
 const versionSettings = settings({ version: toggle({ short: "V", summary: "Show the version" }) });
+
+function repeatedFlagError(flag: string): UsageError {
+  return new UsageError(`Cannot use --${flag} twice: it takes one value`, {
+    fix: ["keep one of the values, or run the command once for each"],
+  });
+}
+
+/** Joins the flags of two parts of a command line, such as before and after the command name. */
+function joinFlags(earlier: RawFlags, later: RawFlags, known: readonly SettingField[]): RawFlags {
+  for (const { key, flag, isList } of known) {
+    const isRepeated = key in earlier && key in later && earlier[key] !== later[key];
+    if (isRepeated && !isList) throw repeatedFlagError(flag);
+  }
+  return { ...earlier, ...later };
+}
 
 /** Creates a parser that throws on errors instead of printing them and exiting. */
 function wordParser(known: readonly SettingField[]): WordParser {
@@ -54,6 +71,11 @@ function wordParser(known: readonly SettingField[]): WordParser {
       option.argParser((value: string, previous: unknown) =>
         typeof previous === "string" ? `${previous},${value}` : value
       );
+    } else if (!isSwitch) {
+      option.argParser((value: string, previous: string | undefined) => {
+        if (previous !== undefined && previous !== value) throw repeatedFlagError(flag);
+        return value;
+      });
     }
     parser.addOption(option);
   }
@@ -99,28 +121,15 @@ function splitArgs(
   }
 }
 
-/** Parses and validates an argument list that has no command name. A flag takes only one value. */
+/** Parses and validates an argument list that has no command name. */
 export function readFlags<S extends SettingShape>(
   words: readonly string[],
   group: Settings<S>,
 ): { readonly operands: readonly string[]; readonly options: SettingValues<S> } {
   const known = fieldsOf(group);
   rejectFlagAsValue(words, known);
-  const collecting = known.map((field) => ({
-    ...field,
-    isList: !field.isSwitch,
-    isVerbatim: true,
-  }));
-  const { flags, operands, unknown } = splitArgs(words, collecting);
+  const { flags, operands, unknown } = splitArgs(words, known);
   if (unknown[0] !== undefined) throw unknownFlagError(unknown[0], "", known);
-  for (const { key, flag } of known) {
-    const values = flags[key];
-    if (!Array.isArray(values)) continue;
-    if (new Set(values).size > 1) {
-      throw new UsageError(`Cannot use --${flag} twice: it takes one value`);
-    }
-    flags[key] = values[0];
-  }
   const options = checkSettings({ group, raw: flags, nameOf: ({ flag }) => `--${flag}` });
   return { operands, options };
 }
@@ -284,7 +293,7 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
   for (;;) {
     const split = splitArgs(rest, known, true);
     rejectFlagAsValue(argsBefore(rest, split.operands), known);
-    flags = { ...flags, ...split.flags };
+    flags = joinFlags(flags, split.flags, known);
     const [unknown] = split.unknown;
     if (unknown !== undefined) {
       const name = unknown.replace(/^-+/, "");
@@ -376,7 +385,7 @@ function splitTrailingPrefix(
     throw new UsageError("Cannot use an empty KEY with --prefix: it would delete every key", {
       fix: [
         "in a script, check for an empty variable",
-        "to delete every key: raft del --prefix ''",
+        "to delete every key: raft del --prefix '' --yes",
       ],
     });
   }
@@ -444,7 +453,7 @@ export async function parseCommandLine(
 ): Promise<ParsedLine> {
   const found = await findCommand(words, catalogue);
   const { command } = found;
-  const noValues = { optionFlags: {}, argumentValues: {} };
+  const noValues = { optionFlags: {}, argumentValues: {}, followsDashes: false };
   if (command === null) {
     return { command, helpTopic: found.helpTopic, globalFlags: found.flags, ...noValues };
   }
@@ -462,7 +471,7 @@ export async function parseCommandLine(
   const split = splitCommandArgs(own, { command, known });
   const globalFlags: RawFlags = {};
   const optionFlags: RawFlags = {};
-  for (const [key, value] of Object.entries({ ...found.flags, ...split.flags })) {
+  for (const [key, value] of Object.entries(joinFlags(found.flags, split.flags, known))) {
     if (options.some((option) => option.key === key)) optionFlags[key] = value;
     else globalFlags[key] = value;
   }
@@ -475,5 +484,13 @@ export async function parseCommandLine(
     flags: optionFlags,
     values: { ...assignOperands(command, split.operands), ...program },
   });
-  return { command, helpTopic: [], globalFlags, optionFlags: flags, argumentValues: values };
+  const followsDashes = own.slice(0, -1).includes("--");
+  return {
+    command,
+    helpTopic: [],
+    globalFlags,
+    optionFlags: flags,
+    argumentValues: values,
+    followsDashes,
+  };
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
-import { printableLines } from "../bytes_text.ts";
+import { printableLines, printableValue } from "../bytes_text.ts";
 import type { CommandResult, Table } from "../command.ts";
 import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
 import { LINE_END } from "../terminal.ts";
@@ -72,7 +72,7 @@ async function writeRaw(
   bytes: Uint8Array,
   needsNewline: boolean,
 ): Promise<void> {
-  await stream.write(bytes);
+  await stream.write(stream.isTerminal ? printableValue(bytes) : bytes);
   if (needsNewline && bytes[bytes.length - 1] !== LINE_END) await stream.write("\n");
 }
 

@@ -108,12 +108,6 @@ export async function findHomePaths(
   return paths;
 }
 
-/** Expands the path in `@FILE`. Shells do not expand `~` after `@`. */
-export async function expandValueFile(path: string, context: HomeContext): Promise<string> {
-  if (!HOME_PREFIX.test(path)) return path;
-  return await expandTildePath({ path, isDirectory: false, name: "@FILE" }, context) ?? path;
-}
-
 /** Expands `~` in positional arguments, because no system shell does so inside `raft shell`. */
 export async function expandArguments(
   values: Readonly<Record<string, unknown>>,

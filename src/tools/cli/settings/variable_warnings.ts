@@ -8,6 +8,7 @@ import { containsBackupKey } from "../../../base/without_tokens.ts";
 import { configurableFields } from "../../../core/config/configuration_file.ts";
 import { editDistance, nearestMatch } from "../../../core/config/nearest_match.ts";
 import { CREDENTIAL_VARIABLES } from "../../../core/config/store_settings.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
 import { readVariable, type SettingSources } from "./resolve_settings.ts";
 
 const KEY_VARIABLE = "RAFT_BACKUP_KEY";
@@ -96,24 +97,60 @@ function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean
   );
 }
 
-/** Ignoring a setting for TLS, access or backups can expose or lose data. */
+/** Ignoring a setting for credentials, access, backups or the data path can expose or lose data. */
 const PROTECTS_DATA =
-  /_(TLS|SSL|CERT|INSECURE|AUTH|TOKEN|ACCESS|ALLOW|HTTP_DATA|BACKUP|ARCHIVE|RESTORE|S3)/i;
+  /_(SECRET|TLS|SSL|CERT|INSECURE|AUTH|TOKEN|ACCESS|ALLOW|DATA(?!BASE)|BACKUP|ARCHIVE|RESTORE|S3)/i;
 
-/** Returns a warning for each unknown `RAFT_…` variable, or with `isQuiet` for the dangerous ones. */
-export function unknownVariableWarnings(
-  environment: Readonly<Record<string, string | undefined>>,
-  { isQuiet = false }: { readonly isQuiet?: boolean } = {},
-): string[] {
+interface UnknownVariable {
+  readonly name: string;
+  readonly hint: string;
+  /** True if the variable resembles a setting that protects data. */
+  readonly isProtective: boolean;
+}
+
+function findUnknownVariables(environment: SettingSources["environment"]): UnknownVariable[] {
   const known = knownVariables();
+  const withoutPrefix = (name: string): string => name.slice("RAFT_".length);
   return Object.keys(environment)
     .filter((name) => name.startsWith("RAFT_") && !known.has(name))
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
     .filter((name) => !isServiceVariable(name, environment))
-    .flatMap((name) => {
+    .map((name) => {
       const near = nearestMatch(name, known);
-      if (isQuiet && !PROTECTS_DATA.test(name) && !PROTECTS_DATA.test(near ?? "")) return [];
       const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;
-      return `warning: ${name} is not a known setting and is ignored: ${hint}`;
+      // The common prefix makes unrelated names look similar, such as RAFT_SERVER and RAFT_SECRET.
+      const meant = nearestMatch(withoutPrefix(name), [...known].map(withoutPrefix)) ?? "";
+      const isProtective = PROTECTS_DATA.test(name) || PROTECTS_DATA.test(`RAFT_${meant}`);
+      return { name, hint, isProtective };
     });
+}
+
+/** Returns a warning for each unknown `RAFT_…` variable, or with `isQuiet` for the dangerous ones. */
+export function unknownVariableWarnings(
+  environment: SettingSources["environment"],
+  { isQuiet = false }: { readonly isQuiet?: boolean } = {},
+): string[] {
+  return findUnknownVariables(environment)
+    .filter(({ isProtective }) => isProtective || !isQuiet)
+    .map(({ name, hint }) => `warning: ${name} is not a known setting and is ignored: ${hint}`);
+}
+
+/**
+ * Throws if an unknown variable was probably meant to protect data. A node runs unattended, so a
+ * warning would go unread.
+ */
+export function refuseMisspelledProtection(environment: SettingSources["environment"]): void {
+  const misspelled = findUnknownVariables(environment)
+    .filter(({ name, isProtective }) =>
+      isProtective && readVariable(environment, name) !== undefined
+    );
+  if (misspelled.length === 0) return;
+  const names = misspelled.map(({ name }) => name).join(", ");
+  throw new UsageError(`Cannot start with an unknown setting: ${names}`, {
+    why: ["ignoring a setting for credentials, backups or the data path could expose or lose data"],
+    fix: [
+      ...misspelled.map(({ name, hint }) => `correct ${name}: ${hint}`),
+      "if the variable is meant for another program, unset it for the node",
+    ],
+  });
 }

@@ -3,6 +3,8 @@ import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { toBytes } from "../../../../src/tools/cli/bytes_text.ts";
 
 /** An empty prefix matches every key. It often comes from an unset shell variable. */
 
@@ -24,8 +26,15 @@ function terminalHost(answer: string): FakeHost {
 }
 
 describe("raft del --prefix ''", () => {
-  it("deletes all keys without a prompt in a script, and prints how to undo it", async () => {
-    const { output, errors, exit, cluster } = await runLine(ALL, {
+  it("is refused in a script, even with --force", async () => {
+    const cluster = await clusterOfThree();
+    for (const line of [ALL, [...ALL, "--force"]]) {
+      assert.deepEqual([(await runLine(line, { cluster })).exit, cluster.items.size], [10, 3]);
+    }
+  });
+
+  it("deletes all keys with --yes, and prints how to undo it", async () => {
+    const { output, errors, exit, cluster } = await runLine([...ALL, "--yes"], {
       cluster: await clusterOfThree(),
     });
     assert.deepEqual([output, exit, cluster.items.size], ["deleted 3 keys, revision 14\n", 0, 0]);
@@ -39,7 +48,7 @@ describe("raft del --prefix ''", () => {
   it("uses the singular if it deletes one key", async () => {
     const cluster = new FakeCluster();
     await runLine("put a 1", { cluster });
-    const { errors } = await runLine(ALL, { cluster });
+    const { errors } = await runLine([...ALL, "--yes"], { cluster });
     assert.match(errors, /deleted the only key\nto restore it before/);
   });
 
@@ -50,7 +59,7 @@ describe("raft del --prefix ''", () => {
         host: terminalHost(answer),
       });
       assert.deepEqual([ran.exit, ran.cluster.items.size], [10, 3], answer);
-      assert.match(ran.errors, /delete all 3 keys of the cluster\? \[y\/N\]/);
+      assert.match(ran.errors, /delete all 3 keys of the cluster test\? \[y\/N\]/);
     }
     for (const answer of ["y\n", "Yes\r\n"]) {
       const ran = await runLine(ALL, {
@@ -85,10 +94,49 @@ describe("the VALUE argument", () => {
     }
   });
 
-  it("fails with a hint about --literal if @FILE does not exist", async () => {
-    const { exit, errors } = await runLine("put k @home");
-    assert.equal(exit, 3);
-    assert.match(errors, /as the value and not as a file name, add --literal/);
+  it("reads a file or standard input only if one argument of text cannot have asked", async () => {
+    const stored = {
+      "put k --file .env": "file",
+      "put --file - -- k": "input",
+      "put k -": "input",
+      "put k @.env": undefined,
+      "put -- k @.env": undefined,
+      "put -- k -": undefined,
+      "put k --file=.env": undefined,
+      "put k text --file .env": undefined,
+      "put k": undefined,
+    };
+    for (const [line, value] of Object.entries(stored)) {
+      const host = new FakeHost();
+      host.files.set(".env", "file");
+      host.standardInput.bytes = new TextEncoder().encode("input");
+      const { exit, cluster } = await runLine(line, { host });
+      const { output } = await runLine("get k", { cluster });
+      assert.deepEqual([exit, output], value === undefined ? [2, ""] : [0, value], line);
+    }
+  });
+
+  it("refuses an oversized file without reading it", async () => {
+    const real = await detectRuntime();
+    const files = { size: () => Promise.resolve(2 ** 40) };
+    const runtime = Object.create(real, { files: { value: files } });
+    // The host has no such file, so a read would exit with code 3.
+    assert.equal((await runLine("put k --file huge", { runtime })).exit, 10);
+  });
+
+  it("is printed with escaped control characters only on a terminal", async () => {
+    const value = "a\x1b]0;title\x07\n\tb\udce9";
+    const { cluster } = await runLine(["put", "k", value]);
+    for (const line of ["get k", "get k --field value"]) {
+      const host = new FakeHost();
+      host.standardOutput.isTerminal = true;
+      const { output } = await runLine(line, { cluster, host });
+      assert.equal(output, "a\\x1b]0;title\\x07\n\tb\\xe9\n");
+    }
+    const piped = await runLine("get k", { cluster });
+    assert.deepEqual(piped.host.standardOutput.chunks, [toBytes(value)]);
+    await runLine(["put", "k", "\x1b[2J"], { cluster });
+    assert.match((await runLine("put k v --previous", { cluster })).output, /was \\x1b\[2J/);
   });
 
   it("fails if standard input is closed, as do other commands that read it", async () => {

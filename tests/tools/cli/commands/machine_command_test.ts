@@ -17,14 +17,15 @@ describe("raft propose and raft query", () => {
     for (const command of ["propose", "query"]) {
       assert.equal((await runLine([command, "5"])).output, "5");
       assert.equal((await runLine([command, "--literal", "@order"])).output, "@order");
+      assert.equal((await runLine([command, "@order"], { host })).exit, 2);
       host.standardOutput.chunks.length = 0;
-      await runLine([command, "@order"], { host });
+      await runLine([command, "--file", "order"], { host });
       await runLine([command, "-"], { host });
       assert.deepEqual(host.standardOutput.chunks, [BINARY, BINARY]);
     }
   });
 
-  it("report a typed failure in the exit code only with --fail", async () => {
+  it("report a typed failure in the exit code with or without --fail", async () => {
     const exits = {
       '{"error":{"message":"sold out","code":null}}': 4,
       '{"invalid":"unknown query"}': 2,
@@ -43,7 +44,7 @@ describe("raft propose and raft query", () => {
       for (const [response, expected] of Object.entries(exits)) {
         const { exit, output } = await runLine([command, response, "--fail"]);
         assert.deepEqual([exit, output], [expected, response]);
-        assert.equal((await runLine([command, response])).exit, 0);
+        assert.equal((await runLine([command, response])).exit, expected);
       }
     }
   });
@@ -51,11 +52,11 @@ describe("raft propose and raft query", () => {
   it("encode a binary result as base64 in JSON output", async () => {
     const host = new FakeHost();
     host.files.contents.set("order", BINARY);
-    const { output } = await runLine("propose @order -o json", { host });
+    const { output } = await runLine("propose --file order -o json", { host });
     const answer = { result: "AP8KgA==", encoding: "base64", index: 10, term: 3, duplicate: false };
     assert.deepEqual(JSON.parse(output), answer);
     host.standardOutput.chunks.length = 0;
-    await runLine("propose @order --field result", { host });
+    await runLine("propose --file order --field result", { host });
     assert.deepEqual(host.standardOutput.chunks, [BINARY]);
     const stale = await runLine("query n -o json --consistency stale");
     assert.deepEqual(JSON.parse(stale.output), { result: "n", servedBy: 1, index: 10, ageMs: 7 });
@@ -66,7 +67,7 @@ describe("raft propose and raft query", () => {
     const answer = encodeKvResult({ type: "invalid", message: "The command cannot be decoded" });
     host.files.contents.set("answer", answer);
     for (const command of ["propose", "query"]) {
-      const { exit, output, errors } = await runLine([command, "@answer"], { host });
+      const { exit, output, errors } = await runLine([command, "--file", "answer"], { host });
       assert.deepEqual([exit, output], [2, ""]);
       assert.match(errors, /runs the key-value store/);
     }

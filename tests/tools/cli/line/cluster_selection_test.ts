@@ -5,6 +5,7 @@ import { inheritedVariables } from "../../../../src/tools/cli/line/cluster_selec
 import { resolveFields } from "../../../../src/tools/cli/settings/resolve_settings.ts";
 import { FakeHost } from "../fake_host.ts";
 import { LineWorld } from "../line_world.ts";
+import { runLine } from "../run_line.ts";
 
 describe("the command after --", () => {
   for (const line of ["lock a", "elect a", "once a --within 1m", "watch a --initial"]) {
@@ -34,3 +35,43 @@ describe("the command after --", () => {
     });
   });
 });
+
+describe("a client", () => {
+  it("rejects a cluster with another name, which a variable gives", async () => {
+    const world = await LineWorld.withLeader(1);
+    world.environment = { RAFT_CLUSTER: "staging" };
+    await world.exec("put a 1", 8);
+  });
+
+  it("refuses a variable that contradicts the file of --config", async () => {
+    const cases: [line: string, variables: Record<string, string>, exit: number][] = [
+      ["put k v --config f", { RAFT_ENDPOINTS: "prod:1" }, 2],
+      ["put k v --config f", { RAFT_ENDPOINTS: "a:1,prod:1" }, 2],
+      ["put k v --config f", { RAFT_CLUSTER: "prod" }, 2],
+      ["put k v --config f -e a:1", { RAFT_CLUSTER: "prod" }, 2],
+      ["put k v --config f -e a:1", { RAFT_ENDPOINTS: "prod:1" }, 0],
+      ["put k v --config f --cluster staging", { RAFT_CLUSTER: "prod" }, 0],
+      ["put k v --config f", { RAFT_ENDPOINTS: "b:7238, a:1", RAFT_CLUSTER: "staging" }, 0],
+      ["put k v", { RAFT_CONFIG: "f", RAFT_ENDPOINTS: "prod:1" }, 0],
+      ["config show --config f", { RAFT_ENDPOINTS: "prod:1" }, 0],
+      ["shell --config f", { RAFT_ENDPOINTS: "prod:1" }, 2],
+    ];
+    for (const [line, variables, exit] of cases) {
+      const host = hostWithFile("put k v");
+      host.environment = variables;
+      assert.equal((await runLine(line, { host })).exit, exit, line + JSON.stringify(variables));
+    }
+  });
+
+  it("uses the file of raft shell --config for each line", async () => {
+    const host = hostWithFile("config show --field cluster");
+    assert.equal((await runLine("shell --config f", { host })).output, "staging\n");
+  });
+});
+
+function hostWithFile(input: string): FakeHost {
+  const host = new FakeHost();
+  host.files.set("f", JSON.stringify({ cluster: "staging", endpoints: ["a:1", "b"] }));
+  host.standardInput.bytes = new TextEncoder().encode(input);
+  return host;
+}

@@ -64,7 +64,7 @@ describe("help", () => {
   it("prints the same page for help COMMAND and COMMAND --help", async () => {
     const byCommand = (await runLine("help put")).output;
     assert.equal((await runLine("put --help")).output, byCommand);
-    assert.match(byCommand, /usage: raft put KEY VALUE \[FLAG…\]/);
+    assert.match(byCommand, /usage: raft put KEY \[VALUE\] \[FLAG…\]/);
   });
 
   it("suggests the closest topic for an unknown one", async () => {
@@ -103,10 +103,10 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
     assert.deepEqual(complete("raft put k v --if-a"), ["--if-absent"]);
     assert.deepEqual(complete("raft get k -o j"), ["json"]);
     assert.deepEqual(complete("raft bench p"), ["put"]);
-    // Files complete as arguments, as flag values and after @, but not in place of a key.
+    // Files complete as arguments and as flag values, but not in place of a key.
     assert.deepEqual(complete("raft import package.j"), ["package.json"]);
     assert.deepEqual(complete("raft start --data sr", "compopt() { :; }"), ["src"]);
-    assert.deepEqual(complete("raft put k @sr"), ["@src/"]);
+    assert.deepEqual(complete("raft put k --file package.j"), ["package.json"]);
     assert.deepEqual(complete("raft get package.j"), []);
     // After --, files complete as the program to run.
     assert.deepEqual(complete("raft lock s"), ["show"]);
@@ -114,7 +114,6 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
     // macOS has bash 3.2, which lacks these builtins and cannot print into an array element.
     const oldBash = "enable -n mapfile readarray compopt 2> /dev/null";
     assert.deepEqual(complete("raft start --data sr", oldBash), ["src/"]);
-    assert.deepEqual(complete("raft put k @sr", oldBash), ["@src/"]);
     assert.doesNotMatch(output, /printf -v \S*\[/);
   });
 

@@ -14,7 +14,7 @@ describe("raft man", () => {
       encoding: "utf8",
     });
     assert.deepEqual([set.status, set.stderr], [0, ""]);
-    for (const part of ["--if-absent", "raft put KEY VALUE [FLAG...]", "10 refused", "RAFT_ID"]) {
+    for (const part of ["--if-absent", "raft put KEY [VALUE] [FLAG...]", "10 refused", "RAFT_ID"]) {
       // groff prints bold text by overstriking with backspaces.
       // deno-lint-ignore no-control-regex
       assert.ok(set.stdout.replaceAll(/.\x08/g, "").includes(part), part);

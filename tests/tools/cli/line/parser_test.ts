@@ -33,9 +33,20 @@ describe("parser", () => {
     }
   });
 
-  it("merges a repeated list flag, and keeps the last value of other flags", async () => {
-    const { globalFlags } = await parse("get k -e a:1 -t 1s -e b:2 -t 2s");
-    assert.deepEqual(globalFlags, { endpoints: "a:1,b:2", timeoutMs: "2s" });
+  it("merges a repeated list flag, and accepts the same value twice", async () => {
+    const { globalFlags } = await parse("get k -e a:1 -t 1s -e b:2 -t 1s");
+    assert.deepEqual(globalFlags, { endpoints: "a:1,b:2", timeoutMs: "1s" });
+  });
+
+  it("refuses two values of any other flag, also around the command name", async () => {
+    const lines = [
+      "del --prefix a --prefix=b",
+      "get k -t 1s --timeout 2s",
+      "--cluster a get k --cluster b",
+      "--cluster a member --cluster b ls",
+      "--cluster a start --cluster b",
+    ];
+    for (const line of lines) await assert.rejects(parse(line), /twice/, line);
   });
 
   it("parses a two-word command with flags between the words", async () => {
@@ -89,7 +100,7 @@ describe("parser", () => {
       "log info --dir d": "raft log info DIR",
       "log verify --data-dir=d": "raft log verify DIR",
       "recover plan --data-dir d": "raft recover plan DIR…",
-      "put --key k --value v": "raft put KEY VALUE [FLAG…]",
+      "put --key k --value v": "raft put KEY [VALUE] [FLAG…]",
       "drain --node 3": "raft drain ID",
     };
     for (const [line, meant] of Object.entries(cases)) {

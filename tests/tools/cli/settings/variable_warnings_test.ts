@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
+import { refuseMisspelledProtection } from "../../../../src/tools/cli/settings/variable_warnings.ts";
 
 describe("an unknown RAFT_ variable", () => {
   it("is reported despite --quiet only if it concerns TLS, access or backups", async () => {
@@ -14,5 +15,34 @@ describe("an unknown RAFT_ variable", () => {
     host.environment = Object.fromEntries([...reported, ...hidden].map((name) => [name, "1"]));
     const { exit, errors } = await runLine("put a 1 -q", { host });
     assert.deepEqual([exit, errors.match(/(?<=^warning: )\w+/gm)], [0, reported]);
+  });
+
+  it("stops raft start if it would have protected data", async () => {
+    const names = ["RAFT_BACKUP_DIR", "RAFT_BAKUP", "RAFT_SECERT", "RAFT_TSL_DIR", "RAFT_DATA_DIR"];
+    for (const name of names) {
+      const host = new FakeHost();
+      host.environment = { [name]: "hidden-value" };
+      // Without the check, the missing --id would be the error.
+      const { exit, errors } = await runLine("start", { host });
+      assert.equal(exit, 2);
+      assert.match(errors, new RegExp(`^error: .*${name}`));
+      assert.doesNotMatch(errors, /hidden-value/);
+    }
+  });
+
+  it("does not stop raft start if it is empty, harmless or set by Kubernetes", () => {
+    assert.doesNotThrow(() =>
+      refuseMisspelledProtection({
+        RAFT_BACKUP_DIR: "",
+        RAFT_TIMOUT: "1s",
+        RAFT_SERVER: "a",
+        RAFT_DATABASE_URL: "b",
+        RAFT_LOCK_TOKEN: "7",
+        RAFT_SERVICE_HOST: "10.0.0.1",
+        RAFT_SERVICE_PORT_TLS: "7238",
+        RAFT_BACKUP_SERVICE_HOST: "10.0.0.2",
+        RAFT_BACKUP_PORT_9000_TCP_ADDR: "10.0.0.2",
+      })
+    );
   });
 });

@@ -82,8 +82,8 @@ export class BenchTarget {
   readonly #queryOptions: QueryOptions;
 
   constructor(runtime: Runtime, options: BenchTargetOptions) {
-    const { endpoints, clusterName = "", isNameRequired = false, timeoutMs, tls } = options;
-    const where = { endpoints, clusterName, isNameRequired, timeoutMs };
+    const { endpoints, clusterName = "", timeoutMs, tls } = options;
+    const where = { endpoints, clusterName, timeoutMs };
     const secured = tls === undefined ? {} : { tls };
     this.#options = options;
     const { consistency, maxAgeMs } = options;

@@ -93,21 +93,24 @@ function jobOutcomeResult(
       },
     );
   }
-  const { isOverdue = false } = outcome;
+  if (outcome.isOverdue) {
+    throw new CommandFailure(`job "${name}" seems to be due, but was not run`, {
+      exit: ExitCode.notAcquired,
+      why: [
+        `last run by ${by}`,
+        "the --within period has passed on the hosts' clocks, but not on the cluster's clock",
+        "either the cluster's clock stopped during an outage, or the clock of a host is wrong",
+      ],
+      fix: [`if the job is due, allow another run, and repeat this command: ${reset}`],
+    });
+  }
   // The exit code is 0, so --quiet must not hide that the work may be missing.
-  const report = state === "failed" || isOverdue ? context.warn : context.info;
+  const report = state === "failed" ? context.warn : context.info;
   report(
     `skipped: job "${name}" ${state === "done" ? "was already done" : "already failed"} in ${by}`,
   );
-  if (isOverdue) {
-    report(
-      "warning: this run was skipped, although the --within period has passed according to the " +
-        "hosts' clocks. The period is measured with the cluster's clock. Either that clock " +
-        "stopped during an outage, or the clock of a host is wrong.",
-    );
-  }
   report(`to run it again, first use: ${reset}`);
-  return { document: { name, state, by, isOverdue }, isPrinted: !context.isJson };
+  return { document: { name, state, by, isOverdue: false }, isPrinted: !context.isJson };
 }
 
 async function runJob(context: CommandContext, request: RunRequest): Promise<CommandResult> {
@@ -193,14 +196,15 @@ export const once = declareCommand({
     "CMD: it waits for the run to finish, and exits with code 0. A call after the period starts " +
     "a new run, once the previous run has finished. Set --within longer than the spread of start " +
     "times between machines, and well below the interval between scheduled runs. It is measured " +
-    "on the cluster's clock, which stops while there is no leader.\n\n" +
+    "on the cluster's clock, which stops while there is no leader. If the period has passed only " +
+    "on the hosts' clocks, the job is not run, and the exit code is 124.\n\n" +
     "A run is interrupted if its machine fails, this command is stopped, or CMD is ended by " +
     "SIGHUP, SIGINT, SIGTERM or SIGKILL. The next waiting machine then restarts the job. After " +
     "two restarts, the remaining machines exit with code 123. An interrupted run may already " +
     "have done its work; RAFT_ONCE_ATTEMPT is greater than 1 in a repeated run. A job that " +
     "fails is repeated only with --retries. To run a job again before --within has passed, use " +
-    "raft once reset NAME. If a run is skipped because the last one failed, or because the " +
-    "cluster's clock stopped, a message is printed even with --quiet.\n\n" +
+    "raft once reset NAME. If a run is skipped because the last one failed, a message is " +
+    "printed even with --quiet.\n\n" +
     "CMD holds the lock NAME. See raft help lock for its environment variables, how it is " +
     "stopped, and how long the command waits for a leader. raft once ls and raft once show " +
     "print the last runs. A job may itself be named ls, show or reset, because a command line " +

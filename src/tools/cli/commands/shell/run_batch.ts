@@ -86,6 +86,12 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
   return permitsRetry ? ExitCode.unknownOutcome : exit;
 }
 
+export interface Word {
+  /** Without the quotes. */
+  text: string;
+  isQuoted: boolean;
+}
+
 /** Escape sequences inside double quotes. */
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "0": "\0" };
 
@@ -99,10 +105,10 @@ const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "
  *
  * @throws {UsageError} If a quote is not closed, or the line ends with a backslash.
  */
-export function splitWords(line: string): string[] {
-  const words: string[] = [];
+export function readWords(line: string): Word[] {
+  const words: Word[] = [];
   const characters = line[Symbol.iterator]();
-  let word: string | null = null;
+  let word: Word | null = null;
   for (const character of characters) {
     if (character === "#" && word === null) break;
     if (character === " " || character === "\t") {
@@ -110,11 +116,18 @@ export function splitWords(line: string): string[] {
       word = null;
       continue;
     }
-    word ??= "";
-    if (character === "'" || character === '"') word += readQuoted(characters, character);
-    else word += character === "\\" ? readEscaped(characters) : character;
+    word ??= { text: "", isQuoted: false };
+    if (character === "'" || character === '"') {
+      word.text += readQuoted(characters, character);
+      word.isQuoted = true;
+    } else word.text += character === "\\" ? readEscaped(characters) : character;
   }
   return word === null ? words : [...words, word];
+}
+
+/** Like {@linkcode readWords}, but returns only the texts. */
+export function splitWords(line: string): string[] {
+  return readWords(line).map(({ text }) => text);
 }
 
 function readEscaped(characters: Iterator<string>): string {

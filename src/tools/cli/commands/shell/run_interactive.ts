@@ -5,6 +5,7 @@
  */
 import { errorMessage } from "../../../../base/errors.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
+import { clusterLabel } from "../../cluster/cluster_label.ts";
 import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
 import { isExit, splitCommandLine } from "./run_batch.ts";
@@ -83,6 +84,7 @@ export async function runInteractive(
     await context.runLine(words, { print: true, signal: currentCommand.signal });
     currentCommand = null;
   };
+  const label = await clusterLabel(context);
   greeting.forEach(context.info);
   let leave = (): void => {};
   const left = new Promise<void>((resolve) => void (leave = resolve));
@@ -103,7 +105,7 @@ export async function runInteractive(
   };
   const queue = new LineQueue(runLineOrExit, () => editor.prompt());
   const editor = await host.openLineEditor({
-    prompt: style.cyan("raft> "),
+    prompt: style.cyan(`(${label}) raft> `),
     exitHint: "press Ctrl-D or type exit to quit",
     complete: (text) => completeLine(text, { catalogue, findKeys }),
     onLine: (line) => queue.add(line),

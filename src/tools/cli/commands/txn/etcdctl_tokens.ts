@@ -22,12 +22,15 @@ export interface CompareWords {
   readonly key: string;
   readonly relation: string;
   readonly operand: string;
+  readonly isOperandQuoted: boolean;
 }
 
 /** etcdctl splits only at ASCII white space, so a no-break space is part of a word. */
 const BLANK = /[ \t\f\r]|$/g;
 const NOT_BLANK = /[^ \t\f\r]|$/g;
 const QUOTE_OR_ESCAPE = /["\\]|$/g;
+
+const QUOTE = /["'`]/;
 
 const NUMERIC_ESCAPE = /^(?:[0-3][0-7]{2}|x[\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8})/;
 const ESCAPE_LENGTH_MAX = "U0010ffff".length;
@@ -83,7 +86,8 @@ export function splitCompare(line: string): CompareWords | null {
   const operand = readCompareWord(line, operandStart);
   const rest = line.slice(operand.end).trimStart();
   if (rest !== "" && !rest.startsWith("#")) return null;
-  return { target, key: key.text, relation, operand: operand.text };
+  const isOperandQuoted = QUOTE.test(line.charAt(operandStart));
+  return { target, key: key.text, relation, operand: operand.text, isOperandQuoted };
 }
 
 /** There is always a match, because each pattern also matches the end of the line. */
@@ -106,7 +110,7 @@ function readCompareWord(line: string, start: number): Word {
 
 function readCompareKey(line: string, start: number): Word {
   const word = readCompareWord(line, start);
-  const isQuoted = /["'`]/.test(line.charAt(start));
+  const isQuoted = QUOTE.test(line.charAt(start));
   return isQuoted ? word : { text: word.text.slice(0, -1), end: word.end - 1 };
 }
 

@@ -36,7 +36,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { readFlags } from "../../line/parser.ts";
-import { splitWords } from "../shell/run_batch.ts";
+import { readWords, type Word } from "../shell/run_batch.ts";
 import { splitCompare, splitStep } from "./etcdctl_tokens.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 
@@ -60,7 +60,7 @@ export function parseTransactionText(text: string): Transaction {
       const content = line.trim();
       if (content === "") part += 1;
       else if (content.startsWith("#")) continue;
-      else if (isNative) addLine(parts, splitWords(line));
+      else if (isNative) addLine(parts, readWords(line));
       else addEtcdctlLine(parts, part, content);
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
@@ -71,8 +71,9 @@ export function parseTransactionText(text: string): Transaction {
   return parts;
 }
 
-function addLine(parts: TransactionClauses, [first, ...words]: Words): void {
-  if (first === "if") parts.compare.push(parseCompare(words));
+function addLine(parts: TransactionClauses, line: readonly Word[]): void {
+  const [first, ...words] = line.map(({ text }) => text);
+  if (first === "if") parts.compare.push(parseCompare(words, line.at(-1)!.isQuoted));
   else if (first === "then") parts.then.push(parseStep(words));
   else if (first === "else") parts.else.push(parseStep(words));
   else throw new UsageError(`Cannot use "${first}" here: expected if, then or else`);
@@ -110,7 +111,24 @@ const COMPARE_FORMS = [
   "for each key with a prefix: if --prefix P …",
 ];
 
-function parseCompare(words: Words): Compare {
+/** Matches a number that has a sign, or that is not padded with zeros. */
+const PLAIN_NUMBER = /^(?:[+-]\d+|0|[1-9]\d*)(?:\.\d+)?$/;
+
+/** The store orders values as text, in which 10 is less than 9. */
+function refuseNumericOrder(relation: CompareOperator, operand: string): void {
+  const isOrder = relation === "<" || relation === ">";
+  // Every integer compares with 0 in the same way as text and as a number.
+  if (!isOrder || operand === "0" || !PLAIN_NUMBER.test(operand)) return;
+  throw new UsageError(`Cannot use ${relation} with the number ${operand}`, {
+    why: ["values are compared as text, in which 10 is less than 9"],
+    fix: [
+      "to compare numbers, read the key, compare it in your script, and use: if KEY revision N",
+      `if all values have the same length, or to compare as text, quote it: "${operand}"`,
+    ],
+  });
+}
+
+function parseCompare(words: Words, isOperandQuoted: boolean): Compare {
   const isPrefix = words[0] === "--prefix";
   const [name, what, ...rest] = isPrefix ? words.slice(1) : words;
   if (name === undefined || what === undefined) throw badCompare();
@@ -119,6 +137,7 @@ function parseCompare(words: Words): Compare {
     return { ...keys, exists: what === "exists" };
   }
   if (isRelation(what) && rest.length === 1) {
+    if (!isOperandQuoted) refuseNumericOrder(what, rest[0]!);
     return { ...keys, is: what, value: toBytes(rest[0]!) };
   }
   if (!Object.hasOwn(NUMBERS, what)) throw badCompare();
@@ -130,7 +149,8 @@ function parseCompare(words: Words): Compare {
 }
 
 function parseEtcdctlCompare(line: string): Compare {
-  const { target = "", key = "", relation = "", operand = "" } = splitCompare(line) ?? {};
+  const { target = "", key = "", relation = "", operand = "", isOperandQuoted } =
+    splitCompare(line) ?? {};
   const isValue = target === "value" || target === "val";
   if (!(isValue || Object.hasOwn(NUMBERS, target)) || !isRelation(relation)) {
     throw new UsageError("Invalid comparison", {
@@ -141,6 +161,7 @@ function parseEtcdctlCompare(line: string): Compare {
     });
   }
   const keys = { key: toBytes(key), is: relation };
+  if (isValue && !isOperandQuoted) refuseNumericOrder(relation, operand);
   if (isValue) return { ...keys, value: toBytes(operand) };
   const number = parseNumber(target === "lease" ? decimalLeaseId(operand) : operand);
   return { ...keys, [NUMBERS[target as keyof typeof NUMBERS]]: number };

@@ -28,6 +28,7 @@ import {
 } from "../../key_value_requests.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { readAllLines, requireStandardInput } from "../../terminal.ts";
+import { emptyPrefixError } from "../empty_prefix.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 
 async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
@@ -55,6 +56,13 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
   // No line of the text format starts like this, and the JSON parser explains these mistakes.
   const isJson = /^(?:[{[]|\/[/*]|```)/.test(input.trimStart());
   return isJson ? parseTransactionJson(input, { hasRawBytes: true }) : parseTransactionText(input);
+}
+
+/** True if a step in any branch has an empty prefix to delete. */
+function deletesEveryKey({ then = [], else: otherwise = [] }: Transaction): boolean {
+  return [...then, ...otherwise].some((step) =>
+    "deletePrefix" in step ? step.deletePrefix.length === 0 : deletesEveryKey(step as Transaction)
+  );
 }
 
 interface StepOutput {
@@ -131,8 +139,9 @@ export const txn = declareCommand({
     "then put KEY VALUE [--ttl DUR | --lease ID] [--previous]\n\n" +
     "then get KEY, then ls PREFIX, then del KEY [--prefix]\n\n" +
     "else … with the same steps\n\n" +
-    "Values are compared as bytes, not as numbers: 100 is less than 50. Pad numbers with zeros " +
-    "to the same length to compare them.\n\n" +
+    "Values are compared as text, so < and > refuse a plain number other than 0. Pad numbers " +
+    "with zeros to the same length, or put the number in quotes to compare it as text. Deleting " +
+    "an empty prefix requires --yes.\n\n" +
     "Words with spaces are quoted, as in a shell. Put JSON values in single quotes.\n\n" +
     "The input of etcdctl txn is accepted too, with the quoting of etcdctl: an unquoted word " +
     'such as {"a":1} is stored unchanged, and double quotes allow Go escapes such as \\n and ' +
@@ -153,6 +162,7 @@ export const txn = declareCommand({
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { file }, options }) {
     const transaction = await readTransaction(context, file ?? "-");
+    if (!context.globals.yes && deletesEveryKey(transaction)) throw emptyPrefixError();
     const { keyValue } = await context.cluster();
     const { consistency, maxAgeMs } = readOptions(context);
     const send = {

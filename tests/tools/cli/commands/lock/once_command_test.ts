@@ -105,15 +105,15 @@ describe("raft once", () => {
     assert.equal(world.programs.length, 1);
   });
 
-  it("warns even with --quiet if it skips a run because the cluster's clock did not advance during an outage", async () => {
+  it("fails if it skips a due run because the cluster's clock did not advance during an outage", async () => {
     const { world, second, work } = await startJob(7);
     work.end(0);
     await world.outcome(second);
     for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");
     await world.pass(120_000);
     world.cluster.startAll();
-    const { exit, output, errors } = await world.run(`-q -o json ${LINE}`);
-    assert.deepEqual([exit, JSON.parse(output).isOverdue, world.programs.length], [0, true, 1]);
+    const { exit, errors } = await world.run(`-q ${LINE}`);
+    assert.deepEqual([exit, world.programs.length], [124, 1]);
     assert.match(errors, /raft once reset job/);
   });
 });

@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { CommandContext } from "../../../../../src/tools/cli/command.ts";
-import { runInteractive } from "../../../../../src/tools/cli/commands/shell/run_interactive.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
 import { FakeHost } from "../../fake_host.ts";
+import { runLine } from "../../run_line.ts";
 
 describe("runInteractive", () => {
-  it("exits if the terminal is closed", async () => {
+  it("names the cluster in its prompt, and exits if the terminal is closed", async () => {
     const host = new FakeHost();
     let isClosed = false;
     const terminal = {
-      openLineEditor: ({ onClose }: LineEditorOptions) => {
+      openLineEditor: ({ onClose, prompt }: LineEditorOptions) => {
+        assert.equal(prompt, "(test) raft> ");
         const close = (): void => {
           isClosed = true;
           onClose();
@@ -18,8 +18,8 @@ describe("runInteractive", () => {
         return Promise.resolve({ close, prompt: () => host.unread.forEach((gone) => gone()) });
       },
     };
-    const context = { host: Object.assign(host, terminal), style: { cyan: String }, info() {} };
-    await runInteractive(context as unknown as CommandContext, { greeting: [] });
+    host.standardInput.isTerminal = true;
+    assert.equal((await runLine("shell", { host: Object.assign(host, terminal) })).exit, 0);
     assert.ok(isClosed);
     assert.equal(host.unread.size, 0);
   });

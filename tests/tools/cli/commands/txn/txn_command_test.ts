@@ -14,6 +14,38 @@ function txn(cluster: FakeCluster, lines: readonly string[], ...flags: string[])
 }
 
 describe("raft txn", () => {
+  it("refuses to order values by a plain number, which would be compared as text", async () => {
+    const cluster = new FakeCluster();
+    await txn(cluster, ["then put stock 10"]);
+    const exits = {
+      "if stock > 9": 2,
+      "if 'stock' < 9 # 'few'": 2,
+      "if --prefix st > -1": 2,
+      "if stock > 9.5": 2,
+      'value("stock") > 9': 2,
+      "if stock > '9'": 4,
+      'value("stock") > "9"': 4,
+      "if stock > 09": 0,
+      "if stock > 0": 0,
+      "if stock = 10": 0,
+      "if stock version < 9": 0,
+    };
+    for (const [line, exit] of Object.entries(exits)) {
+      assert.equal((await txn(cluster, [line])).exit, exit, line);
+    }
+  });
+
+  it("deletes an empty prefix only with --yes", async () => {
+    const cluster = new FakeCluster();
+    await txn(cluster, ["then put a 1"]);
+    const nested = '{"else": [{"then": [{"deletePrefix": ""}]}]}';
+    for (const line of ["then del '' --prefix", nested]) {
+      assert.equal((await txn(cluster, [line])).exit, 10);
+    }
+    const { output } = await txn(cluster, ["then del '' --prefix"], "--yes");
+    assert.equal(output, "deleted 1 key\n");
+  });
+
   it("runs the then branch if all comparisons hold, otherwise the else branch", async () => {
     const cluster = new FakeCluster();
     const lines = [
