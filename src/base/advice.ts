@@ -243,7 +243,8 @@ export const TLS_ONLY = "this node takes encrypted connections only: give a cert
   "(--tls-dir, option tls)";
 
 /** What the dialing side reports after it has received {@linkcode TLS_ONLY}. */
-export const REMOTE_TLS_ONLY = "the remote node requires TLS: connect with a certificate " +
+export const REMOTE_TLS_ONLY =
+  "the remote node requires TLS: connect with a secret or a certificate " +
   "(--tls-dir, option tls)";
 
 /** Marks a text as received, because "this node" in it means the sender. */

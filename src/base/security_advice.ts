@@ -13,6 +13,11 @@ export function certificateFix(id: NodeId): Words {
   return { ...step, manualId: "certificate" };
 }
 
+export const NEW_SECRET_FIX: Words = cliOnlyAdvice(
+  "for a new cluster, create a secret",
+  "raft secret new",
+);
+
 export const SAME_SECRET_FIX: Words = cliOnlyAdvice(
   "give every node the same cluster secret, and compare the ids of their secrets",
   "raft tls check",

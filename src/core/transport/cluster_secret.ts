@@ -13,6 +13,7 @@ import { fromHex, toHex } from "../../base/runtime/hex.ts";
 import type { TlsOptions } from "../../base/runtime/runtime.ts";
 import { Sha256, sha256OfText } from "../../base/runtime/sha256.ts";
 import { SECRET_PREFIX } from "../../base/secret_names.ts";
+import { NEW_SECRET_FIX } from "../../base/security_advice.ts";
 import { certificatePem } from "./pem_file.ts";
 import { CA_TEMPLATE, OPERATOR_TEMPLATE } from "./secret_templates.ts";
 
@@ -75,7 +76,7 @@ function parseSeeds(text: string, origin: string): string[] {
     new InvalidRequestError(`Cannot use ${origin} as the cluster secret: ${reason}`, {
       fix: [
         "copy the cluster's secret again",
-        "for a new cluster, create a secret: raft secret new",
+        NEW_SECRET_FIX,
       ],
     });
   const secrets = text.split(/[\s,]+/).filter((word) => word !== "");

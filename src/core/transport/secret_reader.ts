@@ -7,6 +7,7 @@ import { decodeText } from "../../base/bytes.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { FileError, type ReadableFiles, type TlsOptions } from "../../base/runtime/runtime.ts";
 import { SECRET_VARIABLE } from "../../base/secret_names.ts";
+import { NEW_SECRET_FIX } from "../../base/security_advice.ts";
 import { openSecrets, type SecretCredentials } from "./cluster_secret.ts";
 
 /** Exactly one of the fields is set. */
@@ -70,7 +71,7 @@ async function readText(files: Pick<ReadableFiles, "read">, path: string): Promi
       cause,
       fix: [
         "check that the file exists and is readable",
-        "for a new cluster, create a secret: raft secret new FILE",
+        NEW_SECRET_FIX,
       ],
     });
   }

@@ -10,12 +10,15 @@
 import { cliText } from "../../base/advice.ts";
 import { certificateDatesFix, clockFix } from "../../base/security_advice.ts";
 import { CERTIFICATE_WAIT_POLL_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
-import { serverIssuer } from "../../server/node/port/server_issuer.ts";
 import type { HttpPages } from "../../server/pages/http_pages.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Runtime, TlsFacts } from "../../base/runtime/runtime.ts";
 import { validityProblem } from "../../core/transport/certificate_expiry.ts";
-import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
+import {
+  Credentials,
+  type CredentialsOptions,
+  type TlsFiles,
+} from "../../core/transport/credentials.ts";
 import { hostNamedBy, nameProblem } from "../../core/transport/node_identity.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { CommandContext } from "./command.ts";
@@ -96,7 +99,7 @@ export async function checkClientDates(
   runtime: Runtime,
   files: TlsFiles,
 ): Promise<CertificateProblem | null> {
-  const facts = await readTlsFacts(runtime, { files, holder: "client" }).catch(() => null);
+  const facts = await readTlsFacts(runtime, files, { holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
   const objection = facts === null ? null : validityProblem(facts, nowMs);
   if (objection === null) return null;
@@ -113,7 +116,9 @@ async function findCertificateProblem(
   runtime: Runtime,
   { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
 ): Promise<CertificateProblem | null> {
-  const facts = await readTlsFacts(runtime, { files, holder: "node" });
+  const { serverIssuer } = await import("../../server/node/port/server_issuer.ts");
+  const issuer = serverIssuer(() => []);
+  const facts = await readTlsFacts(runtime, files, { holder: "node", issuer });
   if (facts === null || nameProblem(facts.own, nodeId) !== null) return null;
   const nowMs = runtime.clock.wallMs();
   const objection = validityProblem(facts, nowMs);
@@ -126,10 +131,10 @@ async function findCertificateProblem(
 /** Reads the files on every call, because the choice of CA certificate depends on the time. */
 async function readTlsFacts(
   { clock, network, files: disk }: Runtime,
-  { files, holder }: { readonly files: TlsFiles; readonly holder: "node" | "client" },
+  files: TlsFiles,
+  holder: Pick<CredentialsOptions, "holder" | "issuer">,
 ): Promise<TlsFacts | null> {
-  const issuer = holder === "node" ? serverIssuer(() => []) : undefined;
-  const credentials = new Credentials(files, { holder, clock, network, files: disk, issuer });
+  const credentials = new Credentials(files, { ...holder, clock, network, files: disk });
   await credentials.read();
   return credentials.certificateFacts;
 }

@@ -24,7 +24,7 @@ const nodeParts = new RegExp(
     "dial|node_identity|pem_file|revocation_list|secured_network|tls_refusal|trusted_connections)))/",
 );
 const loadsNodeParts =
-  /^incident|\b(?:dev|backup|keygen|start|simulate|doctor|(?:sql_)?export|log|recover|rehearse|restore|snapshot)_command\.ts$/;
+  /^incident|\b(?:dev|backup|keygen|start|simulate|doctor|(?:sql_)?export|log|recover|rehearse|restore|secret|snapshot)_command\.ts$/;
 
 const files = readdirSync(join(root, "src/tools/cli/commands"), {
   recursive: true,

@@ -53,6 +53,9 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   const { segmentBytes } = options;
   if (options.witness === true) checkWitnessOptions(options);
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  const tlsFlags = tlsFlagsOf(options);
+  // This precedes the lock, so that the refusal changes no file.
+  if (tlsFlags.length === 0) await checkPlaintextAllowed(runtime.files, options.dataPath);
   if (options.dev === true) await markDevelopmentDirectory(runtime.files, options);
   const directory = await openDataDirectory(runtime, {
     path: options.dataPath,
@@ -65,8 +68,6 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   try {
     // With a lowered `formatMax`, this rejects the directory as an older release would.
     checkFormatVersion(directory.path, directory.identity.formatVersion, formatMaxOf(options));
-    const tlsFlags = tlsFlagsOf(options);
-    if (tlsFlags.length === 0) await checkPlaintextAllowed(runtime.files, directory.path);
     if (options.dev !== true) await refuseDevelopmentDirectory(runtime.files, directory.path);
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);

@@ -126,12 +126,12 @@ describe("toErrorReport", () => {
 
   it("suggests a fix that matches the reason for a denial", () => {
     const cases = [
-      ["tls_required", /^connect with a client certificate: --tls-dir DIR/],
-      ["tls_unsupported", /^omit --tls-dir/],
+      ["tls_required", /RAFT_SECRET/],
+      ["tls_unsupported", /^connect without credentials/],
       ["untrusted_authority", /^use a certificate from the cluster's certificate authority/],
       ["certificate_not_yet_valid", /^compare the clocks/],
       ["wrong_cluster", /^correct or omit --cluster/],
-      [undefined, /^check the endpoint, node id, cluster name and certificate/],
+      [undefined, /^check the endpoint, node id, cluster name and credentials/],
     ] as const;
     for (const [reasonCode, fix] of cases) {
       assert.match(toErrorReport(new DeniedError("x", { reasonCode })).fix[0] ?? "", fix);
@@ -289,7 +289,7 @@ describe("toErrorReport", () => {
     assert.deepEqual(toErrorReport(new DeniedError("Node 2 was removed", { fix })).fix, fix);
     assert.match(
       toErrorReport(new DeniedError("x")).fix.join(),
-      /check the endpoint, node id, cluster name and certificate/,
+      /check the endpoint, node id, cluster name and credentials/,
     );
     // Unreachable nodes are irrelevant to an invalid request.
     assert.deepEqual(toErrorReport(new InvalidRequestError("x", { cause: report })).why, []);

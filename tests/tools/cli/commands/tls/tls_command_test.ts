@@ -4,6 +4,7 @@ import {
   copyFileSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -76,20 +77,18 @@ function itWithCa(name: string, body: (dir: TlsDir) => Promise<void>, options = 
 }
 
 describe("raft tls", () => {
-  itWithCa("suggests --role on stderr only for a credential without a role", async (dir) => {
-    for (const words of ["client plain", "client plain --renew", "token plain"]) {
-      const { output, errors } = await dir.make(`${words} --ca @tls`);
+  itWithCa("requires --role, except to renew a certificate that has one", async (dir) => {
+    await (await TestAuthority.create()).client(dir.path("tls", "old"), "old", { units: [] });
+    const before = readdirSync(dir.folder, { recursive: true });
+    for (const words of ["client plain", "client reader", "token plain", "client old --renew"]) {
+      const { exit, output, errors } = await dir.run(`${words} --ca @tls`);
+      assert.deepEqual([exit, output], [2, ""], words);
       assert.match(errors, /--role/, words);
-      assert.doesNotMatch(output, /--role/, words);
     }
-    for (const words of ["client quiet", "token quiet"]) {
-      const { errors } = await dir.make(`${words} --ca @tls -q`);
-      assert.match(errors, /^[^\n]*--role[^\n]*\n$/, words);
-    }
-    const clients = ["client web --role writer", "client web --renew", "client reader"];
-    for (const words of [...clients, "token web --role writer", "token reader", "issue 1"]) {
-      assert.doesNotMatch((await dir.make(`${words} --ca @tls`)).errors, /--role/, words);
-    }
+    assert.deepEqual(readdirSync(dir.folder, { recursive: true }), before);
+    await dir.make("client web --role reader --ca @tls");
+    const renewed = await dir.make("client web --renew --ca @tls -o json");
+    assert.equal(JSON.parse(renewed.output).role, "reader");
   });
 
   itWithCa("issues certificates that pass strict openssl verification", async (dir) => {
@@ -150,9 +149,9 @@ describe("raft tls", () => {
 
   itWithCa("rejects invalid arguments and suggests a fix", async (dir) => {
     const refused: readonly (readonly [string, number, RegExp])[] = [
-      ["client node-2 --ca @tls", 2, /raft tls issue 2/],
+      ["client node-2 --role reader --ca @tls", 2, /raft tls issue 2/],
       ["client operator --role reader --ca @tls", 2, /another name/],
-      ["client a/b --ca @tls", 2, /--out DIR/],
+      ["client a/b --role reader --ca @tls", 2, /--out DIR/],
       ["client alice --role admin --ca @tls", 2, /reader, writer, operator/],
       ["issue 1 --san 0.0.0.0 --ca @tls", 2, /wildcard address/],
       ["issue 1 --san 10.0.0 --ca @tls", 2, /not an IPv4 address/],
@@ -178,7 +177,9 @@ describe("raft tls revoke", () => {
     "adds a certificate to every revocation list, and renewing it creates a new key",
     async (dir) => {
       await dir.make("issue 1 --ca @tls");
-      const { id } = JSON.parse((await dir.make("client web --ca @tls -o json")).output);
+      const { id } = JSON.parse(
+        (await dir.make("client web --role writer --ca @tls -o json")).output,
+      );
       for (const what of ["@tls/web/client.crt", "@tls/web", "web", id]) {
         assert.equal(
           JSON.parse((await dir.make(`revoke ${what} --ca @tls -o json`)).output).id,
@@ -220,7 +221,7 @@ describe("raft tls revoke", () => {
   );
 
   itWithCa("changes nothing for a CA, a key, an unknown name or a damaged list", async (dir) => {
-    await dir.make("client web --ca @tls");
+    await dir.make("client web --role writer --ca @tls");
     const exitOf = async (what: string) => (await dir.run(`revoke ${what} --ca @tls`)).exit;
     const wrong = ["@tls/ca.crt", "@tls/web/client.key", "wbe", "ab".repeat(32)];
     assert.deepEqual(await Promise.all(wrong.map(exitOf)), [10, 9, 3, 3]);
