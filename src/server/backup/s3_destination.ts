@@ -50,6 +50,8 @@ export function s3Destination(options: S3IoOptions): Destination {
 
 interface S3ListRequest {
   readonly query: Readonly<Record<string, string>>;
+  /** Sent only for the first page. Some stores reject it beside the marker of a later page. */
+  readonly start?: Readonly<Record<string, string>>;
   /** The XML elements that enclose a page (`rootElement`) and each entry (`itemElement`). */
   readonly rootElement: string;
   readonly itemElement: string;
@@ -219,7 +221,8 @@ class S3Io implements DestinationIo {
   #objectListing(prefix: string, after?: string): S3ListRequest {
     const start = after === undefined ? {} : { "start-after": this.#options.prefix + after };
     return {
-      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/", ...start },
+      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
+      start,
       rootElement: "ListBucketResult",
       itemElement: "Contents",
       nextPageMarkers: { "continuation-token": "NextContinuationToken" },
@@ -235,9 +238,9 @@ class S3Io implements DestinationIo {
   }
 
   async *#listPages(
-    { query, rootElement, itemElement, nextPageMarkers }: S3ListRequest,
+    { query, start = {}, rootElement, itemElement, nextPageMarkers }: S3ListRequest,
   ): AsyncGenerator<string[], void> {
-    let from: Record<string, string> = {};
+    let from = start;
     while (true) {
       const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
       const response = await this.#client.call({ ...call, signal: this.#signal }, this.#options);

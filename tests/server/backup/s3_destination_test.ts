@@ -99,6 +99,13 @@ const failure = (code: string, text = ""): string =>
   `<Error><Code>${code}</Code><Message>${text}</Message></Error>`;
 
 describe("s3Destination", () => {
+  itWithStore("lists several pages after a name", async ({ mock, destination }) => {
+    const names = Array.from({ length: mock.pageItems + 2 }, (_, at) => `f${1_000_000 + at}`);
+    for (const name of names) mock.objects.set(PREFIX + name, Buffer.of(1));
+    const listed = await destination.list("f", names[0]);
+    assert.deepEqual(listed.map(({ name }) => name), names.slice(1));
+  });
+
   itWithStore("writes, lists with pagination, reads and removes files", async ({ destination }) => {
     for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await destination.write(name, SMALL);
     await destination.remove("x=2");

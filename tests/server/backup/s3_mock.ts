@@ -107,17 +107,21 @@ export class S3Mock {
   }
 
   #page(query: URLSearchParams): string {
-    const from = Number(query.get("continuation-token"));
+    const token = query.get("continuation-token");
+    // S3Proxy rejects such a request.
+    if (token !== null && query.has("start-after")) return "<Error>InvalidArgument</Error>";
+    const [from = 0, after = query.get("start-after") ?? ""] = JSON.parse(token ?? "[]");
     const prefix = query.get("prefix")!;
     const isInFolder = (key: string) => query.has("delimiter") && key.includes("/", prefix.length);
     const all = [...this.objects].filter(([key]) => key.startsWith(prefix) && !isInFolder(key))
-      .filter(([key]) => key > (query.get("start-after") ?? ""));
+      .filter(([key]) => key > after);
     const items = all.slice(from, from + this.pageItems).map(([key, { length }]) =>
       `<Contents><Key>${escaped(key)}</Key><Size>${length}</Size></Contents>`
     );
+    const next = escaped(JSON.stringify([from + this.pageItems, after]));
     return `<ListBucketResult xmlns="x">${items.join("")}` +
       `<IsTruncated>${from + this.pageItems < all.length}</IsTruncated>` +
-      `<NextContinuationToken>${from + this.pageItems}</NextContinuationToken></ListBucketResult>`;
+      `<NextContinuationToken>${next}</NextContinuationToken></ListBucketResult>`;
   }
 }
 
