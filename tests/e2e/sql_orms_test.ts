@@ -80,10 +80,10 @@ describe("the SQL store", () => {
     }
   });
 
-  it("refuses quoted strings if told to, and logs a refused migration", options, async () => {
+  it("refuses quoted strings, and logs a refused migration", options, async () => {
     const cluster = await SqlCluster.create();
     try {
-      await cluster.start(["--sql-quoted-strings", "refuse"]);
+      await cluster.start();
       await cluster.execute("CREATE TABLE m AS SELECT 'private' AS a");
       for (const sql of [`SELECT "private"`, `CREATE INDEX i ON m ("absent")`]) {
         await assert.rejects(cluster.execute(sql), { code: "SQLITE_ERROR" });

@@ -376,8 +376,8 @@ const configurableSettings = configurable({
   })),
   sqlQuotedStrings: optional(choice(["allow", "guard", "refuse"], {
     summary: "With --store sql: whether a word in double quotes is text if no column has that " +
-      "name. guard refuses it where an ORM puts a column. Use the same value on every node",
-    defaultNote: "guard",
+      "name. guard refuses it only where an ORM puts a column. Use the same value on every node",
+    defaultNote: "refuse",
   })),
   sqlExtensions: optional(nameList({
     placeholder: "FILE,…",

@@ -40,14 +40,14 @@ export function sqlStore(
   options: Partial<SqlLimits> & {
     readonly extensions?: readonly string[] | undefined;
     /**
-     * Whether a word in double quotes is text if no column has that name. The default, `guard`,
-     * refuses it where an ORM puts a column. Use the same value on every node.
+     * Whether a word in double quotes is text if no column has that name. The default is `refuse`.
+     * `guard` refuses it only where an ORM puts a column. Use the same value on every node.
      */
     readonly quotedStrings?: "allow" | "guard" | "refuse" | undefined;
   } = {},
 ): StateMachine {
   checkObject("the limits", options, "an object");
-  const { extensions = [], quotedStrings = "guard", ...limits } = options;
+  const { extensions = [], quotedStrings = "refuse", ...limits } = options;
   checkEnum("quotedStrings", quotedStrings, ["allow", "guard", "refuse"]);
   const names = Object.keys(DEFAULT_SQL_LIMITS);
   const given = Object.entries(limits).filter(([, value]) => value !== undefined);

@@ -54,7 +54,7 @@ export function startSqliteProcess(
   databasePath: string,
   listener: SqlProcessListener,
   extensions: readonly string[] = [],
-  quotedStrings: QuotedStrings = "guard",
+  quotedStrings: QuotedStrings = "refuse",
   memory: MemoryFigures | null | undefined = systemMemory()?.figures(),
 ): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));

@@ -142,9 +142,10 @@ const statements = filled([
 type Children = Record<"allow" | "guard" | "refuse", Child>;
 
 function test(title: string, body: (children: Children) => Promise<void>): void {
-  const run = withChild(async (guard, { start }) => {
-    await guard.expect([[script(SCHEMA)]]);
-    await body({ allow: start("allow"), guard, refuse: start("refuse") });
+  const run = withChild(async (byDefault, { start }) => {
+    const allow = start("allow");
+    await allow.expect([[script(SCHEMA)]]);
+    await body({ allow, guard: start("guard"), refuse: byDefault });
   });
   it(title, { skip, timeout: 120_000 }, run);
 }
