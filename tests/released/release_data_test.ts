@@ -208,7 +208,7 @@ function testEncryptedBackups(release: string): void {
 
   it("have all rows in a backup and an archive of several age chunks", { skip }, () => {
     const { contents, blobsSha256 } = expectedOf(pathOf("encrypted_sql_archive")).at(-1);
-    const options = { restore: { key, at: "latest" }, stateMachine: sqlStore() };
+    const options = { restore: { key }, stateMachine: sqlStore() };
     return withNode(pathOf("encrypted_sql_backup"), options, async (raft) => {
       assert.deepEqual(await dumpSql(raft), contents);
       const [blobs] = await runSql(raft, ["SELECT hex(data) FROM blobs"]);

@@ -59,7 +59,7 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   ),
   cliOnlyAdvice(
     "only if no other data directory is left, restore a backup (later writes are lost)",
-    "raft backup restore DIR|URL --at latest --data NEW_DIR --id ID",
+    "raft backup restore DIR|URL --data NEW_DIR --id ID",
   ),
   cliOnlyAdvice("or restore a snapshot file", "raft snapshot restore FILE --data NEW_DIR --id ID"),
   NEW_SERVER_FIX,
@@ -115,8 +115,7 @@ export function restoreInterrupted(path: string): Interruption {
     "snapshot restore",
     `FILE --data ${path} --id N`,
   );
-  const fromBackups =
-    `raft backup restore DIR|URL [--at latest] [--file NAME] --data ${path} --id N`;
+  const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
   return [message, [...fix, cliOnlyAdvice("or, for a backup destination", fromBackups)]];
 }
 

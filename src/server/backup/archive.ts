@@ -74,7 +74,8 @@ export async function checkStart({ io, chunks }: Archive, backup: Backup): Promi
   const differs = entry && recordHeader(entry.record, 0).timestampMs !== header.logTimeMs;
   if (!differs && !isForeign(header, read.members)) return (entry ?? backup).timeMs;
   throw new BadDataError(`${chunk!.file} is from another cluster than ${backup.file}`, [
-    "move that chunk's folder out of the destination, or use the backup without --at",
+    "move that chunk's folder out of the destination",
+    `or use only the backup: add --file ${backup.file}, and no --at`,
   ]);
 }
 

@@ -17,9 +17,10 @@ export const NO_ARCHIVE_FIX: Words = {
 export const DENIED_CHUNK_FIX: readonly Words[] = [
   "allow the S3 credentials to list and read archive.* beside the backups",
   {
-    program: "or use only a backup, without the later writes: call restoreBackup() without at",
-    command: "or use only a backup, without the later writes: run raft backup restore or " +
-      "raft sql export without --at",
+    program:
+      "or use only a backup, without the later writes: call restoreBackup() with file, and no at",
+    command: "or use only a backup, without the later writes: restore or export with " +
+      "--file NAME, and no --at; see raft backup ls",
   },
 ];
 

@@ -10,6 +10,7 @@
 import { shellQuote } from "../../base/advice.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
 import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
+import type { Replay } from "./archive_entries.ts";
 import { listRecent } from "./archive_listing.ts";
 import { planAutomatic } from "./automatic_plan.ts";
 import { laterChangesAdvice } from "./backup_advice.ts";
@@ -24,12 +25,15 @@ import {
   type RestoredPoint,
   restoreFrom,
   rethrowIfArchived,
+  type SourceContext,
 } from "./restore_backup.ts";
 
-interface ManualRestoreOptions
-  extends Pick<RestoreChoice, "above" | "onProgress">, Omit<ReplayRequest, "target"> {
-  /** Without it, exactly `backup` is restored. */
+interface PointChoice extends Omit<ReplayRequest, "target"> {
+  /** Default: exactly `backup` if the user has named it, and otherwise the end of the archive. */
   readonly target: Target | undefined;
+}
+
+interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress">, PointChoice {
   readonly nodeId: NodeId;
 }
 
@@ -42,17 +46,29 @@ export interface ManualRestore extends RestoredPoint {
   readonly rivalIds: readonly ClusterId[];
 }
 
+/** Plans the replay for a restore or an export. Returns undefined if only the backup is read. */
+export async function planChosenPoint(
+  context: SourceContext,
+  choice: PointChoice,
+): Promise<Replay | undefined> {
+  const { backup, isNamed } = choice;
+  if (isNamed && choice.target === undefined) return undefined;
+  const { target = { timeMs: Infinity } } = choice;
+  const io = context.destination.open(context.signal);
+  return await planReplay(io, { ...choice, target }).catch((error) => {
+    if (isNamed || "index" in target || target.timeMs < Infinity) throw error;
+    return rethrowIfArchived(context, backup, error);
+  });
+}
+
 /** Creates the data directory of a new single-node cluster, with the backup's cluster name. */
 export async function restoreManually(
   context: RestoreContext,
   options: ManualRestoreOptions,
 ): Promise<ManualRestore> {
-  const { target, warn, above = 0 } = options;
+  const { warn, above = 0 } = options;
   const io = context.destination.open(context.signal);
-  const replay = target && await planReplay(io, { ...options, target }).catch((error) => {
-    if (options.isNamed || "index" in target || target.timeMs < Infinity) throw error;
-    return rethrowIfArchived(context, options.backup, error);
-  });
+  const replay = await planChosenPoint(context, options);
   const { backup } = replay ?? options;
   const cache = new ScanCache();
   const histories = await readHistories(io, backup.clusterName, cache);

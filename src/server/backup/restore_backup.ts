@@ -55,6 +55,9 @@ export interface RestoreContext {
   readonly signal: AbortSignal;
 }
 
+/** The part of the context that only reads the destination. */
+export type SourceContext = Pick<RestoreContext, "runtime" | "destination" | "signal">;
+
 export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above"> {
   /** Restores the backup as a drill with this cluster name. */
   readonly drillName?: string;
@@ -135,7 +138,7 @@ export async function restoreBackup(
  * one.
  */
 export async function rethrowIfArchived(
-  context: RestoreContext,
+  context: SourceContext,
   backup: Backup,
   error: unknown,
 ): Promise<undefined> {
@@ -233,7 +236,7 @@ async function highestRecordedRevision(io: DestinationIo, clusterName: string): 
  * or if its key is missing.
  */
 export async function readBackupContents(
-  { runtime, destination, signal }: RestoreContext,
+  { runtime, destination, signal }: SourceContext,
   backup: Backup,
   options: { readonly readsPages?: boolean } = {},
 ): Promise<SnapshotContents | null> {

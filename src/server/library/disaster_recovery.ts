@@ -38,7 +38,7 @@ export async function verifyBackups(options: VerifyBackupsOptions): Promise<Veri
 /**
  * Verifies a backup and creates a data directory from it. A node that starts on that directory is
  * the only member of a new cluster, which has the name of the old cluster. The other nodes join it
- * with empty directories. After a disaster, pass `at: "latest"` to include the archived changes.
+ * with empty directories. It includes the archived changes, unless you set `file` or `at`.
  *
  * **Warning:** Stop all nodes of the old cluster before you start the restored node. Otherwise two
  * clusters accept writes.

@@ -44,11 +44,12 @@ export interface VerifiedBackup {
   } | null;
 }
 
-/** The options of {@linkcode restoreBackup}. By default, it restores the latest backup. */
+/** The options of {@linkcode restoreBackup}. By default, it restores the latest data. */
 export interface RestoreBackupOptions extends BackupChoice {
   /**
-   * Also restores the archived changes up to this point: `"latest"`, a date, an ISO 8601 time with
-   * a zone, an age such as `"10m"`, or a log index. Default: only the backup.
+   * Restores the archived changes up to this point: `"latest"`, a date, an ISO 8601 time with
+   * a zone, an age such as `"10m"`, or a log index. Default: `"latest"`, but with `file` only that
+   * backup.
    */
   readonly at?: string | Date | Index | undefined;
   /** The data directory to create. It must be empty or not exist. */

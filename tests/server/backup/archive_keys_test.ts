@@ -97,6 +97,22 @@ describe("--archive-keys", () => {
     assert.match(await world.exec("get a"), /archived/);
   });
 
+  it("lets an export include the writes, deletions and expiries after the backup", async () => {
+    const world = await BackupWorld.create(1);
+    await world.startAll(`${BACKUP} --archive-keys`);
+    await world.exec("put deleted 1");
+    await world.exec(`backup run ${SHARE}`);
+    const { revision } = await world.document("put a 1");
+    for (const line of ["put a 2", "del deleted", "put expired 1 --ttl 2s"]) await world.exec(line);
+    await world.pass(2 * ARCHIVED_MS);
+    const live = await world.exec("export");
+    world.stopAll();
+    assert.equal(await world.exec(`export --from ${SHARE}`), live);
+    const keys = (flags: string) => world.exec(`export --from ${SHARE} --field key ${flags}`);
+    assert.equal(await keys(`--at ${revision}`), "a\ndeleted\n");
+    assert.equal(await keys(`--file ${world.backups.at(-1)!.file}`), "deleted\n");
+  });
+
   it("needs --backup", async () => {
     await new BackupWorld(1).exec("start --id 1 --bootstrap --archive-keys", 2);
   });

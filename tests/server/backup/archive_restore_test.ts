@@ -291,8 +291,8 @@ describe("a SQL cluster whose S3 credentials do not cover the archive", () => {
     const { world } = await stopped();
     reject(world, /archive\./);
     const restore = `backup restore ${SHARE} --data manual --id 1`;
-    assert.match((await world.run(`${restore} --at latest`)).errors, /archive\.\*[^]*without --at/);
-    await world.exec(restore);
+    assert.match((await world.run(restore)).errors, /archive\.\*[^]*--file NAME/);
+    await world.exec(`${restore} --file ${world.backups[0]!.file}`);
     world.name = "drill";
     world.flags = "--data new --restore-from shop";
     const { errors } = await world.outcome(IDS.map((id) => world.up(id))[0]!);
@@ -502,9 +502,17 @@ describe("raft backup restore", () => {
     assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 9]);
   });
 
-  it("restores exactly one backup without --at", async () => {
+  it("includes the archive by default", async () => {
     const { world } = await stopped();
-    assert.match((await restore(world, "")).errors, /warning.*--at latest/);
+    assert.equal((await restore(world, "")).exit, 0);
+    await startRestored(world);
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 9]);
+  });
+
+  it("restores exactly the backup that --file names", async () => {
+    const { world } = await stopped();
+    const { errors } = await restore(world, `--file ${world.backups[0]!.file}`);
+    assert.match(errors, /warning.*--at latest/);
     await startRestored(world);
     assert.deepEqual(await listAfterWrite(world), [9]);
   });

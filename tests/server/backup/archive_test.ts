@@ -252,7 +252,9 @@ describe("a restore", () => {
   it("names --at latest only if the archive continues after the backup", async () => {
     const { world } = await stopped();
     const restore = async (): Promise<string> => {
-      const { exit, errors } = await world.run(`backup restore ${SHARE} --data new --id 1`);
+      const { exit, errors } = await world.run(
+        `backup restore ${SHARE} --data new --id 1 --file ${world.backups.at(-1)!.file}`,
+      );
       assert.equal(exit, 0, errors);
       return errors;
     };

@@ -227,7 +227,7 @@ const recoverSteps: Rows = [
     "2 backup",
     "Restore a backup only if no data directory survives. This creates a new cluster with a " +
     "new cluster id, and loses the writes in no backup or archive. From a file: raft snapshot " +
-    "restore FILE. From a backup directory or S3: raft backup restore DIR|URL --at latest",
+    "restore FILE. From a backup directory or S3: raft backup restore DIR|URL",
   ],
   [
     "3 stop",

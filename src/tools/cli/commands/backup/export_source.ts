@@ -20,14 +20,14 @@ import {
   readBackupInfo,
   verifyBackup,
 } from "../../../../core/storage/snapshots/snapshot_file.ts";
-import { listRecent } from "../../../../server/backup/archive_listing.ts";
+import type { SnapshotMeta } from "../../../../core/storage/snapshots/snapshot_format.ts";
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
-import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
-import type { Destination, DestinationIo } from "../../../../server/backup/destination.ts";
+import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
 import { type ProgressCallback, withProgress } from "../../output/progress_bar.ts";
+import { atSetting } from "./at_setting.ts";
 import { explainOutage } from "./backup_arguments.ts";
 import { isBucket, openDestination } from "./open_destination.ts";
 import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
@@ -44,6 +44,7 @@ export const sourceSettings = {
     summary: "The backup to read in that directory or bucket",
     defaultNote: "the latest",
   })),
+  at: atSetting,
   ...storeSettings,
   ...configurable({
     backupKey: optional(keyFile({
@@ -61,31 +62,17 @@ export interface SourceOptions extends SettingValues<typeof sourceSettings> {
   readonly verifiesFirst?: boolean;
 }
 
-/** Reads the state in a snapshot. `abort` ends a download from the cluster. */
+/** Reads the state in a snapshot. */
 type StateReader<Result> = (
   state: AsyncIterable<Uint8Array>,
-  controls: { readonly progress: ProgressCallback; readonly abort?: () => void },
+  controls: {
+    readonly progress: ProgressCallback;
+    /** Set for a download from the cluster, which it ends. */
+    readonly abort?: () => void;
+    /** Set for a file or a backup. */
+    readonly meta?: SnapshotMeta;
+  },
 ) => Promise<Result>;
-
-/** Never rejects, because the backup can be exported without its archive. */
-async function warnAboutArchive(
-  { warn }: CommandContext,
-  io: DestinationIo,
-  backup: Backup,
-): Promise<void> {
-  try {
-    const end = (await listRecent(io, backup.clusterId, backup.index)).at(-1);
-    if (end === undefined || end.index <= backup.index) return;
-    warn(
-      `warning: the archive continues to index ${end.index} at ` +
-        `${new Date(end.timeMs).toISOString()}, and the export omits those changes. To include ` +
-        "them, use --at latest with raft sql export, or with raft backup restore",
-    );
-  } catch (error) {
-    const { message } = error as Error;
-    warn(`warning: cannot check whether the archive has later changes: ${message}`);
-  }
-}
 
 /** Passes the state of a backup, a snapshot file or the running cluster to `read`. */
 export function readExportSource<Result>(
@@ -103,7 +90,7 @@ export function readExportSource<Result>(
         : await readBackupInfo(runtime, path);
       refuseWitnessSnapshot(from, meta);
       const state = readBackup(runtime, path, (read) => progress(read.bytes, read.totalBytes));
-      return { result: await read(state, { progress }), index: meta.lastIncludedIndex, from };
+      return { result: await read(state, { progress, meta }), index: meta.lastIncludedIndex, from };
     };
     const runtime = await context.runtime();
     if (
@@ -114,7 +101,6 @@ export function readExportSource<Result>(
       const backup = await chooseBackup(destination, { runtime, signal, clusterName, file });
       const path = `${destination.name}/${backup.file}`;
       const stored = { io: destination.open(signal), backup, path };
-      if (file === undefined) await warnAboutArchive(context, stored.io, backup);
       return await readFile(withBackupFile(runtime, stored), path);
     }
     if (file !== undefined) {

@@ -35,14 +35,14 @@ export const backupRestore = declareCommand({
   description: "Verifies the latest backup, or the one named by --file, and creates a data " +
     "directory with its state. The new cluster keeps the name of the old one and gets a new " +
     "cluster id. If the destination has backups of several names, choose one with --cluster. " +
-    "The command only reads the destination.\n\nWith --at, it also restores the archived " +
-    "changes up to that point, and the node applies them at its first start. Without --at, it " +
-    "restores exactly one backup.\n\nStop all nodes of the old cluster first, and " +
+    "The command only reads the destination.\n\nIt also restores the archived changes, up to " +
+    "their end or to --at. The node applies them at its first start. With --file and no --at, " +
+    "it restores exactly that backup.\n\nStop all nodes of the old cluster first, and " +
     "move their data directories away. Start the restored node before the others, which then " +
     "join it with empty directories.\n\nThe data directory must be empty or not exist. If the " +
     "command is interrupted, run it again.",
   examples: {
-    "raft backup restore /mnt/backups --at latest --data new/1 --id 1":
+    "raft backup restore /mnt/backups --data new/1 --id 1":
       "restore the latest backup and all archived changes",
     "raft backup restore /mnt/backups --at 10m --data new/1 --id 1": "go back ten minutes",
     "raft backup restore /mnt/backups --file NAME --data new/1 --id 1":

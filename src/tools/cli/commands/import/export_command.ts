@@ -17,10 +17,13 @@ import {
 } from "../../../../stores/key_value/export_key_values.ts";
 import { readTypedState, stateToJson } from "../../../../stores/typed/export_state.ts";
 import type { Container } from "../../../../stores/typed/state/values.ts";
+import { withArchivedKeys } from "./archived_keys.ts";
 import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
+import { explainOutage } from "../backup/backup_arguments.ts";
+import { planExport } from "../backup/plan_export.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
@@ -113,13 +116,15 @@ export const exportKeys = declareCommand({
     "The export is consistent even during writes. It is read from a snapshot that the leader " +
     "takes, and contains every write acknowledged before the command started. With " +
     "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
-    "With --from, the command reads a backup and needs no running cluster.\n\n" +
+    "With --from, the command reads a backup and needs no running cluster. It applies the " +
+    "archived changes of keys up to their end or to --at, which needs memory for all keys. With " +
+    "--file and no --at, it reads exactly that backup.\n\n" +
     "--timeout limits only the time to find a node.",
   examples: {
     "raft export > all.jsonl": "export all keys",
     "raft export --prefix users/ --field key": "print only the keys",
     "raft export --snapshot backup.snapshot": "export a saved snapshot, offline",
-    "raft export --from /mnt/backups > state.json": "export from the latest backup",
+    "raft export --from /mnt/backups > state.json": "export the latest backup and its archive",
   },
   canRunInShell: false,
   options: settings({
@@ -131,12 +136,25 @@ export const exportKeys = declareCommand({
     if (values.snapshot !== undefined && values.from !== undefined) {
       throw new UsageError("Cannot use --snapshot together with --from");
     }
-    const options = { ...values, verifiesFirst: true };
-    const { result, index, from } = await readExportSource(context, options, (state, { abort }) => {
-      const source = new ByteSource(state);
-      const read = () => readState(context, source, prefix).finally(() => source.close());
-      return abort === undefined ? read() : interruptible(context, read, abort);
+    const { source, replay } = await planExport(context, { ...values, verifiesFirst: true })
+      .catch(explainOutage);
+    const read = (state: AsyncIterable<Uint8Array>): ReturnType<typeof readState> => {
+      const bytes = new ByteSource(state);
+      return readState(context, bytes, prefix).finally(() => bytes.close());
+    };
+    const exported = await readExportSource(context, source, async (state, controls) => {
+      const { abort, meta, progress } = controls;
+      if (abort !== undefined) return await interruptible(context, () => read(state), abort);
+      if (replay === null) return await read(state);
+      return await withArchivedKeys(context, {
+        machineKind: replay.machineKind,
+        state,
+        configuration: meta!.configuration,
+        entries: replay.entries(progress),
+      }, read);
     });
+    const { result, from } = exported;
+    const index = replay?.lastIndex ?? exported.index;
     const isTyped = "root" in result;
     const document = isTyped ? { index } : { ...result, index };
     const isComplete = isTyped

@@ -74,7 +74,7 @@ function noQuorumAdvice(path: string, { isAlone }: RepairPeers): string[] {
     "if only the end of the log is damaged, see what truncating it would lose: raft log " +
     `repair ${shellPath(path)} --truncate-tail`,
     "otherwise restore a backup, which loses all later writes: raft backup restore DIR|URL " +
-    "--at latest --data NEW_DIR --id N, or raft snapshot restore FILE --data NEW_DIR --id N",
+    "--data NEW_DIR --id N, or raft snapshot restore FILE --data NEW_DIR --id N",
     "if this directory's member list is outdated and the cluster has a quorum, replace this " +
     "node: raft member replace OLD NEW HOST:PORT",
     COPY_SETTINGS_FIX,

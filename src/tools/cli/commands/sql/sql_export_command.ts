@@ -13,10 +13,9 @@ import { declareCommand } from "../../command.ts";
 import type { ProgressCallback } from "../../output/progress_bar.ts";
 import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
-import { atSetting } from "../backup/at_setting.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
-import { planExport } from "./point_in_time.ts";
+import { planExport } from "../backup/plan_export.ts";
 import { type Bytes, writeDatabase } from "./write_database.ts";
 
 const KEYS_NOTE = "the file does not contain the cluster's keys; print them with raft export";
@@ -37,11 +36,12 @@ export const sqlExport = declareCommand({
   description: "The file contains every transaction that was acknowledged before the command " +
     "started. It appears only when it is complete. With --consistency stale, the node in " +
     "--endpoints sends its own copy, as for raft snapshot save. With --from, the command reads " +
-    "a backup and needs no running cluster. With --at, it also replays archived changes, on a " +
-    "temporary copy of the database in TMPDIR.\n\n--timeout limits only the time to find a node.",
+    "a backup and needs no running cluster. It replays the archived changes up to their end " +
+    "or to --at, on a temporary copy of the database in TMPDIR. With --file and no --at, it " +
+    "reads exactly that backup.\n\n--timeout limits only the time to find a node.",
   examples: {
     "raft sql export app.db": "export from the leader",
-    "raft sql export app.db --from /mnt/backups": "export from the latest backup",
+    "raft sql export app.db --from /mnt/backups": "export the latest backup and its archive",
   },
   canRunInShell: false,
   arguments: settings({
@@ -49,15 +49,13 @@ export const sqlExport = declareCommand({
   }),
   options: settings({
     ...sourceSettings,
-    at: atSetting,
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { named }, options }) {
     const runtime = await context.runtime();
     await refuseJournals(runtime, named);
     const { overwrite } = options;
-    const plan = await planExport(context, options).catch(explainOutage);
-    const source = { ...options, file: plan?.file ?? options.file, opened: plan?.destination };
+    const { source, replay: plan } = await planExport(context, options).catch(explainOutage);
     let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
     const onChange = (entry: Entry): void => void (reached = entry);
