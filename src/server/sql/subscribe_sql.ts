@@ -86,7 +86,7 @@ function toHranaStatement(statement: Exclude<SqlStatement, string>): object {
 }
 
 /** Every number is a float, as in `@libsql/client`, so that an ORM reads the same rows. */
-function toHranaValue(value: unknown): object {
+export function toHranaValue(value: unknown): object {
   if (value === null) return { type: "null" };
   if (typeof value === "string") return { type: "text", value };
   if (Number.isFinite(value)) return { type: "float", value };

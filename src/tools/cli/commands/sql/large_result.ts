@@ -22,6 +22,7 @@ import {
 import { formatSize } from "../../../../core/config/units.ts";
 import type { Session } from "../../../../stores/sql/protocol/baton.ts";
 import { Tokenizer, unquote } from "../../../../stores/sql/text/tokenizer.ts";
+import { bindArguments } from "../../../../stores/sql/sqlite/bind_arguments.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { originalColumnName } from "../../../../stores/sql/sqlite/rewrite_statement.ts";
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
@@ -78,6 +79,7 @@ const NEEDS_SPACE = "set TMPDIR to a writable directory with free space for the 
 
 interface LargeQuery {
   readonly sql: string;
+  readonly args: readonly SqlValue[];
   /** The error of the server, which is reported if an export cannot answer the query. */
   readonly failure: CommandFailure;
   readonly stream: SqlStream;
@@ -298,9 +300,12 @@ async function printQuery(
   const { display, signal } = query;
   applySession(database, query.session!);
   try {
+    const statement = parseStatement(query.sql);
+    const input = { args: query.args, namedArgs: [], wantsRows: true };
+    const bindings = bindArguments(statement, input);
     const { sql } = rewriteVectorSyntax(
-      parseStatement(query.sql),
-      null,
+      statement,
+      input,
       (text, args = []) => queryNative(database, text, ...args),
     );
     const prepared = prepareNative(database, sql);
@@ -312,8 +317,8 @@ async function printQuery(
     const isWrapped = (iterateHidesErrors || truncatesText) && canWrap(sql);
     if (iterateHidesErrors && !isWrapped) throw new Error("Deno cannot stream a compound query");
     const rows = isWrapped
-      ? unwrapRows(prepareNative(database, wrapQuery(sql, columns.length)), [])
-      : prepared.iterate();
+      ? unwrapRows(prepareNative(database, wrapQuery(sql, columns.length)), bindings)
+      : prepared.iterate(...bindings);
     const batches = inBatches(context, rows, signal);
     await printRows(context, { columns, batches, changes: 0 }, display);
   } catch (error) {

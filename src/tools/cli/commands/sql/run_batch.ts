@@ -7,17 +7,20 @@
  *
  * @module
  */
+import { toHranaValue } from "../../../../server/sql/subscribe_sql.ts";
 import type { CommandContext } from "../../command.ts";
 import { type CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { changeDisplay, importArguments, toExecutableSql } from "./dot_commands.ts";
 import { importFlagAdvice, withFix, withServerFlagAdvice } from "./flag_advice.ts";
 import { type Display, printResult } from "./print_rows.ts";
 import { asFailure, hasSqlCode } from "./sql_failure.ts";
+import { argumentsFor, type Parameters } from "./sql_parameters.ts";
 import type { RunOptions, SqlStream } from "./sql_stream.ts";
 import { isValidText, type Statement } from "./statement_reader.ts";
 
 /** Larger statements are sent alone, so that a batch stays below the size limit of a request. */
 const BATCHED_LENGTH_MAX = 64 * 1024;
+const BATCH_LENGTH_MAX = 1024 * 1024;
 const STRING_LITERAL = /'[^']*'/g;
 const READS_OR_RETURNS_ROWS = /\b(SELECT|RETURNING)\b/i;
 
@@ -48,7 +51,13 @@ export function* splitBatches(
     // Outside a transaction, each insert commits separately. If the response to a batch were lost,
     // the user could not know which of them had committed, so they are sent alone.
     if (isInTransaction() && isSmallInsert(statements[start]!)) {
-      while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
+      let length = 0;
+      while (
+        end < statements.length && length < BATCH_LENGTH_MAX && isSmallInsert(statements[end]!)
+      ) {
+        length += statements[end]!.text.length;
+        end += 1;
+      }
     }
     yield statements.slice(start, end);
     start = end;
@@ -58,6 +67,7 @@ export function* splitBatches(
 interface BatchOptions {
   readonly stream: SqlStream;
   readonly display: Display;
+  readonly parameters: Parameters;
   readonly request: RunOptions & { readonly signal: AbortSignal };
 }
 
@@ -83,15 +93,16 @@ function failed(error: unknown): BatchOutcome {
 export async function runBatch(
   context: CommandContext,
   batch: readonly Statement[],
-  { stream, display, request }: BatchOptions,
+  options: BatchOptions,
 ): Promise<BatchOutcome> {
+  const { stream, display, request } = options;
   const first = batch[0]!;
   const { signal } = request;
   // `.mode`, `.headers` and `.timer` only change `display`, and need no request.
   if (changeDisplay(context, first, display)) return DONE;
   if (first.keyword === ".import") return await runImport(context, first, { stream, signal });
   // The remaining dot commands, such as `.tables`, become queries.
-  const outcome = await runSql(context, batch, { stream, display, request });
+  const outcome = await runSql(context, batch, options);
   return { ...outcome, failure: outcome.failure && withServerFlagAdvice(outcome.failure) };
 }
 
@@ -117,14 +128,16 @@ async function runImport(
 async function runSql(
   context: CommandContext,
   batch: readonly Statement[],
-  { stream, display, request }: BatchOptions,
+  { stream, display, parameters, request }: BatchOptions,
 ): Promise<BatchOutcome> {
   const { signal } = request;
   const isListing = batch[0]!.keyword.startsWith(".");
   const texts = batch.map(toExecutableSql);
+  const args = texts.map((sql) => argumentsFor(sql, parameters));
+  const bound = texts.map((sql, at) => ({ sql, args: args[at]!.map(toHranaValue) }));
   const startMs = context.host.nowMs();
   const { session } = stream;
-  const { results, failure } = await stream.run(texts, {
+  const { results, failure } = await stream.run(bound, {
     ...request,
     // The last request of a script normally closes the stream, which drops its temporary tables. If
     // the result is too large, `printLargeResult` must still check whether the query uses such a
@@ -134,6 +147,8 @@ async function runSql(
     cannotCommit: batch.length > 1,
   });
   const print = async (): Promise<void> => {
+    // The user did not write this statement.
+    if (batch[0]!.isInRebuild && batch[0]!.keyword === "COMMIT") return;
     for (const result of results) await printResult(context, result, { ...display, isListing });
     const seconds = (context.host.nowMs() - startMs) / 1_000;
     if (display.hasTimer && !isListing) context.warn(`run time: ${seconds.toFixed(3)} s`);
@@ -146,7 +161,16 @@ async function runSql(
   // A statement that returns rows is always alone in its batch.
   const { printLargeResult } = await import("./large_result.ts");
   const deadlineMs = startMs + (request.timeoutMs ?? Infinity);
-  const query = { sql: texts[0]!, failure, stream, session, display, signal, deadlineMs };
+  const query = {
+    sql: texts[0]!,
+    args: args[0]!,
+    failure,
+    stream,
+    session,
+    display,
+    signal,
+    deadlineMs,
+  };
   // This prints the rows at once, so `print` only adds the run time.
   return await printLargeResult(context, query).then(() => ({ ...DONE, print }), failed);
 }

@@ -8,10 +8,12 @@ import { counted } from "../../../../base/counted.ts";
 import type { CommandContext } from "../../command.ts";
 import { formatErrorText, toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
+import { withAtomicRebuilds } from "./atomic_rebuilds.ts";
 import { completeSql } from "./complete_sql.ts";
 import { DOT_COMMANDS, expandReads, positionOf } from "./dot_commands.ts";
 import type { Display } from "./print_rows.ts";
 import { runBatch, splitBatches } from "./run_batch.ts";
+import type { Parameters } from "./sql_parameters.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
 import { isQuit, type Statement, StatementReader } from "./statement_reader.ts";
 
@@ -27,6 +29,7 @@ const RECONNECT = "the connection was lost, so its transaction, pragmas and temp
 interface PromptOptions {
   readonly send: SendCall;
   readonly display: Display;
+  readonly parameters: Parameters;
   readonly callOptions: CallOptions;
 }
 
@@ -34,13 +37,15 @@ class Session {
   readonly #context: CommandContext;
   readonly #send: SendCall;
   readonly #display: Display;
+  readonly #parameters: Parameters;
   #hasSettings = false;
   stream: SqlStream;
 
-  constructor(context: CommandContext, send: SendCall, display: Display) {
+  constructor(context: CommandContext, { send, display, parameters }: PromptOptions) {
     this.#context = context;
     this.#send = send;
     this.#display = display;
+    this.#parameters = parameters;
     this.stream = new SqlStream(send);
   }
 
@@ -48,7 +53,7 @@ class Session {
     batch: readonly Statement[],
     options: CallOptions & { signal: AbortSignal },
   ): Promise<void> {
-    const { keyword, text, file } = batch[0]!;
+    const { keyword, text, file, isInRebuild } = batch[0]!;
     const isTyped = file === undefined;
     const { stream } = this;
     const { info, warn } = this.#context;
@@ -66,6 +71,7 @@ class Session {
     const { finished, failure, changes, print } = await runBatch(this.#context, batch, {
       stream,
       display: this.#display,
+      parameters: this.#parameters,
       request: { ...options, checksDrops: isTyped },
     });
     if (stream.isLost) {
@@ -79,7 +85,7 @@ class Session {
     }
     if (failure !== null) {
       if (isTyped) throw failure;
-      const outcome = stream.isInTransaction && !stream.isLost
+      const outcome = stream.isInTransaction && !stream.isLost && !isInRebuild
         ? "the transaction is still open: type ROLLBACK; to undo it"
         : "its earlier commits remain";
       const why = [...failure.why, `the rest of the file was not run, and ${outcome}`];
@@ -105,11 +111,12 @@ class Session {
 
 export async function runPrompt(
   context: CommandContext,
-  { send, display, callOptions }: PromptOptions,
+  options: PromptOptions,
 ): Promise<void> {
+  const { send, callOptions } = options;
   const { host, style } = context;
   const { clock } = await context.runtime();
-  const session = new Session(context, send, display);
+  const session = new Session(context, options);
   const lines: string[] = [];
   let reader = new StatementReader();
   let running: AbortController | null = null;
@@ -159,10 +166,21 @@ export async function runPrompt(
   reading: for (let line = await nextLine(); line !== undefined; line = await nextLine()) {
     running = new AbortController();
     try {
-      for await (const statements of expandReads(context, [reader.push(`${line}\n`)])) {
+      const typed = reader.push(`${line}\n`);
+      const request = { ...callOptions, signal: running.signal };
+      const expanded = expandReads(context, [typed]);
+      // A file is a script, but typed statements run exactly as the user has entered them.
+      const input = typed.some(({ keyword }) => keyword === ".read")
+        ? withAtomicRebuilds(expanded, {
+          stream: session.stream,
+          clock,
+          callOptions: () => request,
+        })
+        : expanded;
+      for await (const statements of input) {
         for (const batch of splitBatches(statements, () => session.stream.isInTransaction)) {
           if (isQuit(batch[0]!)) break reading;
-          await session.run(batch, { ...callOptions, signal: running.signal });
+          await session.run(batch, request);
         }
       }
     } catch (error) {

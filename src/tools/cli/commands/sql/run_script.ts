@@ -6,11 +6,13 @@
 import { onlyReads } from "../../../../stores/sql/text/only_reads.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { withAtomicRebuilds } from "./atomic_rebuilds.ts";
 import { expandReads, positionOf } from "./dot_commands.ts";
 import { withKeptChanges } from "./kept_changes.ts";
 import type { Display } from "./print_rows.ts";
 import { runBatch, splitBatches } from "./run_batch.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
+import type { Parameters } from "./sql_parameters.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
 import { isQuit, type Statement } from "./statement_reader.ts";
 
@@ -23,6 +25,7 @@ function mayHaveCommitted({ keyword, text }: Statement): boolean {
 interface ScriptOptions {
   readonly send: SendCall;
   readonly display: Display;
+  readonly parameters: Parameters;
   /** Each item has the statements that one chunk of the input has completed. */
   readonly input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>;
   readonly callOptions: () => CallOptions;
@@ -35,7 +38,7 @@ export async function runScript(
   context: CommandContext,
   options: ScriptOptions,
 ): Promise<{ readonly hasOnlyRead: boolean }> {
-  const { send, display, input, callOptions, signal, checksDrops } = options;
+  const { send, display, parameters, input, callOptions, signal, checksDrops } = options;
   const stream = new SqlStream(send);
   const progress: ScriptProgress = { line: "", transactionLine: "", committedLine: "" };
   const runNext = async (batch: readonly Statement[]): Promise<void> => {
@@ -50,6 +53,7 @@ export async function runScript(
     const { finished, failure, print } = await runBatch(context, batch, {
       stream,
       display,
+      parameters,
       request,
     });
     if (failure === null) {
@@ -59,8 +63,8 @@ export async function runScript(
     await print();
     progress.line = positionOf(batch[finished]);
     if (failure === null) return;
-    const { keyword, text } = batch[0]!;
-    const isRolledBack = progress.transactionLine !== "" || keyword === ".import";
+    const { keyword, text, isInRebuild } = batch[0]!;
+    const isRolledBack = progress.transactionLine !== "" || isInRebuild || keyword === ".import";
     if (isRolledBack) throw failure;
     throw await withKeptChanges(failure, {
       sql: text,
@@ -74,7 +78,9 @@ export async function runScript(
     signal.addEventListener("abort", () => isWaitingForInput && reject(stopped()));
   });
   const runAll = async (): Promise<void> => {
-    for await (const statements of expandReads(context, input)) {
+    const { clock } = await context.runtime();
+    const session = { stream, clock, callOptions: () => ({ ...callOptions(), signal }) };
+    for await (const statements of withAtomicRebuilds(expandReads(context, input), session)) {
       isWaitingForInput = false;
       for (const batch of splitBatches(statements, () => stream.isInTransaction)) {
         if (isQuit(batch[0]!)) return;

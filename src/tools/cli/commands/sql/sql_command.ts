@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { data, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
+import {
+  data,
+  optional,
+  repeated,
+  settings,
+  text,
+  toggle,
+} from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { printableLines } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
@@ -12,6 +19,7 @@ import { onStopSignals, requireStandardInput, signalExitCode } from "../../termi
 import { DOT_COMMANDS } from "./dot_commands.ts";
 import { runPrompt } from "./run_prompt.ts";
 import { runScript } from "./run_script.ts";
+import { parseParameters } from "./sql_parameters.ts";
 import { connectSql } from "./sql_stream.ts";
 import { readStatements, StatementReader } from "./statement_reader.ts";
 import { type StatementBatches, watchQuery } from "./watch_query.ts";
@@ -29,6 +37,10 @@ export const sql = declareCommand({
   description: "Runs the statements in the argument, in a file or on standard input. Without " +
     "any of these, it opens a prompt. All statements share one SQLite connection. These " +
     `commands also work: ${DOT_COMMANDS}.\n\n` +
+    "Pass values with --param, so that they never become a part of the SQL. Each statement can " +
+    "use them as :NAME, @NAME or $NAME. The name of a ? is its position, starting at 1.\n\n" +
+    "If a script copies a table and then drops or renames it, those statements run in one " +
+    "transaction, so that no write of another client is lost.\n\n" +
     "A script stops at its first error, and an open transaction is rolled back. Input that ends " +
     "inside a transaction is an error. The exit code is 2 for invalid SQL, 4 for a violated " +
     "constraint, and 5 or 6 if it is safe to run the command again. It is 7 if the outcome is " +
@@ -53,6 +65,7 @@ export const sql = declareCommand({
     "limits the whole script, or each statement at the prompt.",
   examples: {
     'raft sql "SELECT * FROM notes"': "run one statement",
+    'raft sql "INSERT INTO notes (body) VALUES (:body)" --param body="$text"': "store any text",
     'raft sql --csv "SELECT * FROM notes"': "print a table as CSV",
     'raft sql --watch "SELECT count(*) FROM notes"': "print the result whenever it changes",
     "raft sql --file migration.sql": "run a script",
@@ -68,11 +81,21 @@ export const sql = declareCommand({
       short: "f",
       summary: "Read the statements from this file; - is standard input",
     })),
+    param: repeated({
+      placeholder: "NAME=TEXT",
+      summary: "Bind this text to the parameter :NAME; can be repeated",
+    }),
+    paramJson: repeated({
+      placeholder: "NAME=JSON",
+      summary: "Bind a number, true, false or null to :NAME; can be repeated",
+    }),
     watch: toggle({ summary: "Print the result of a SELECT again whenever it changes" }),
     csv: toggle({ summary: "Print rows as CSV" }),
     exact: toggle({ summary: "In CSV, do not escape text that looks like a formula" }),
   }),
-  async run(context, { arguments: { sql }, options: { file, watch, csv, exact } }) {
+  async run(context, { arguments: { sql }, options }) {
+    const { file, watch, csv, exact } = options;
+    const parameters = parseParameters(options.param, options.paramJson);
     const { host, globals: { timeoutMs } } = context;
     const source = sql ?? file ?? "-";
     const fix = ["pass the statements as one argument, or use --file FILE"];
@@ -99,12 +122,19 @@ export const sql = declareCommand({
       if (sql === undefined) return readStatements(host.files.chunks(source));
       return [new StatementReader().push(sql, { isEnd: true })];
     };
-    if (watch) return await watchQuery(context, isInteractive ? [] : readInput(), display);
+    if (watch) {
+      return await watchQuery(context, isInteractive ? [] : readInput(), { display, parameters });
+    }
     const hasTimeout = context.resolvedGlobals
       .some(({ field, source }) => field.key === "timeoutMs" && source !== "default");
     const send = await connectSql(context, context.globals.consistency.level === "stale");
     if (isInteractive) {
-      await runPrompt(context, { send, display, callOptions: hasTimeout ? { timeoutMs } : {} });
+      await runPrompt(context, {
+        send,
+        display,
+        parameters,
+        callOptions: hasTimeout ? { timeoutMs } : {},
+      });
       return { document: {}, isPrinted: true };
     }
     const input = readInput();
@@ -115,6 +145,7 @@ export const sql = declareCommand({
       const { hasOnlyRead } = await runScript(context, {
         input,
         display,
+        parameters,
         signal,
         // A script may drop a table to rebuild it.
         checksDrops: Array.isArray(input) && input.flat().length === 1,

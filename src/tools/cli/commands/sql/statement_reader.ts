@@ -18,6 +18,8 @@ export interface Statement {
   readonly file?: string;
   /** True if it is already known that no statement follows. */
   readonly isLast: boolean;
+  /** True in a transaction that atomic_rebuilds.ts has added, and for its `COMMIT`. */
+  readonly isInRebuild?: boolean;
 }
 
 export class StatementReader {

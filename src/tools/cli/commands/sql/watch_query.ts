@@ -12,6 +12,7 @@ import { readOptions } from "../../key_value_requests.ts";
 import { onTimeout } from "../../output/repeated_view.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import { currentMode, type Display, printResult } from "./print_rows.ts";
+import { argumentsFor, type Parameters } from "./sql_parameters.ts";
 import { isValidText, type Statement } from "./statement_reader.ts";
 
 export type StatementBatches = AsyncIterable<Statement[]> | Statement[][];
@@ -19,9 +20,10 @@ export type StatementBatches = AsyncIterable<Statement[]> | Statement[][];
 export async function watchQuery(
   context: CommandContext,
   input: StatementBatches,
-  display: Display,
+  { display, parameters }: { readonly display: Display; readonly parameters: Parameters },
 ): Promise<CommandResult> {
-  const query = encodeSqlSubscription(await readSingleStatement(input));
+  const sql = await readSingleStatement(input);
+  const query = encodeSqlSubscription({ sql, args: argumentsFor(sql, parameters) });
   const open = watchOpenerOf(await context.cluster());
   const { clock } = await context.runtime();
   const live = new Subscription(open, { query, decode: decodeLiveResult }, readOptions(context));

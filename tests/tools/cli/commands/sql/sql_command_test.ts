@@ -323,6 +323,86 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1|1\n");
   });
 
+  const FAMILY = `CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1), (2);
+    CREATE TABLE c (a REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES (1), (2);`;
+  const COPY = "CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p;";
+  const SWAP = "DROP TABLE p; ALTER TABLE n RENAME TO p;";
+  const KEYS_OFF = "PRAGMA foreign_keys=OFF;";
+
+  test("rebuilds a table in one transaction, wherever the script has its pragmas", async (bench) => {
+    await bench.sql(FAMILY);
+    const file = join(bench.folder, "migration.sql");
+    const rebuilds = [
+      `CREATE INDEX i ON c (a); PRAGMA defer_foreign_keys=ON; ${KEYS_OFF} ${COPY} ${SWAP}`,
+      `${COPY} ${KEYS_OFF} ${SWAP} PRAGMA foreign_keys=ON; ${COPY} ${SWAP}`,
+      `${COPY} ${SWAP}`,
+      `CREATE TEMP TABLE n AS SELECT * FROM p; DROP TABLE p; CREATE TABLE p (a PRIMARY KEY);`,
+      `${KEYS_OFF} ALTER TABLE p RENAME TO o; CREATE TABLE p (a); INSERT INTO p SELECT a FROM o;`,
+      "ALTER TABLE t ADD b; ALTER TABLE t ADD c; UPDATE t SET c = b; ALTER TABLE t DROP b;",
+    ];
+    const dump = "SELECT * FROM sqlite_schema; SELECT * FROM p, c";
+    const before = await bench.sql(dump);
+    // Only a transaction can undo the earlier statements after the last one has failed.
+    for (const rebuild of rebuilds) {
+      fs.writeFileSync(file, `${rebuild} CREATE INDEX fails ON absent (a)`);
+      const { exit, errors } = await bench.run(["sql", "--file", file, "--json"]);
+      assert.deepEqual([exit, JSON.parse(errors).error.applied], [2, "no"], rebuild);
+      assert.equal(await bench.sql(dump), before, rebuild);
+      const typed = await bench.type(`.read ${file}`, `${dump}; PRAGMA foreign_keys;`);
+      assert.equal(typed.output, `${before}1\n`, rebuild);
+    }
+    for (const rebuild of rebuilds.slice(0, 3)) {
+      assert.equal(await bench.sql(`${rebuild} VACUUM; SELECT a FROM c`), "1\n2\n", rebuild);
+    }
+    assert.equal((await bench.sql(`${COPY} ${SWAP}`, "--json")).match(/\n/g)!.length, 4);
+  });
+
+  test("keeps the script's foreign keys during and after a rebuild", async (bench) => {
+    await bench.sql(FAMILY);
+    const losesParent = `${COPY} DELETE FROM n WHERE a = 1; ${SWAP}`;
+    assert.equal((await bench.failure(losesParent))[0], ExitCode.condition);
+    const cascades = "PRAGMA foreign_keys=ON; DELETE FROM p WHERE a = 2; SELECT a FROM c";
+    assert.equal(await bench.sql(`${KEYS_OFF} ${COPY} ${SWAP} ${cascades}`), "1\n");
+    assert.equal(await bench.sql(`${KEYS_OFF} ${losesParent} PRAGMA foreign_keys`), "0\n");
+  });
+
+  test("refuses to replace a table by a copy from an earlier transaction", async (bench) => {
+    await bench.sql(FAMILY);
+    for (const script of [`${COPY} VACUUM; ${SWAP}`, `BEGIN; ${COPY} COMMIT; ${SWAP}`]) {
+      assert.deepEqual(await bench.failure(script), [ExitCode.refused]);
+      await bench.sql("DROP TABLE n");
+    }
+    const host = newHost();
+    host.standardInput.chunks = async function* () {
+      const copied = bench.calls.next("INSERT INTO n");
+      yield new TextEncoder().encode(COPY);
+      await copied;
+      yield new TextEncoder().encode(SWAP);
+    };
+    assert.equal((await bench.run(["sql"], host)).exit, ExitCode.refused);
+    const staged = "BEGIN; INSERT INTO t SELECT a FROM n; COMMIT; DROP TABLE n; SELECT a FROM t";
+    assert.equal(await bench.sql(staged), "1\n2\n");
+    const catchesUp = `${KEYS_OFF} ${COPY} BEGIN; REPLACE INTO n SELECT a FROM p; ${SWAP} COMMIT`;
+    assert.equal(await bench.sql(`${catchesUp}; SELECT a FROM c`), "1\n2\n");
+  });
+
+  test("binds parameters as values in every statement", async (bench) => {
+    const text = "@x'); DROP TABLE t; --=\n";
+    const script = "INSERT INTO t VALUES (:a), (@b); SELECT a, ':c' FROM t WHERE a = $a";
+    assert.equal(await bench.sql(script, "--param", `a=${text}`, "--param", "b="), `${text}|:c\n`);
+    const values = ["1=9223372036854775807", "2=1.5", "3=null", "4=true"];
+    const flags = [...values.flatMap((value) => ["--param-json", value]), "--param", "5=007"];
+    const typed = await bench.sql("SELECT ?, ?, quote(?), ?, quote(?)", ...flags);
+    assert.equal(typed, "9223372036854775807|1.5|NULL|1|'007'\n");
+    const large = "SELECT zeroblob(4000000), :a FROM (VALUES (1), (2), (3), (4))";
+    assert.equal((await bench.sql(large, "--param", "a=z")).match(/\|z\n/g)!.length, 4);
+    const refused = [[], ["--param", "a"], ["--param", "a=1", "--param-json", "a=1"]];
+    refused.push(["--param-json", "a=x"], ["--param-json", "a=9223372036854775809"]);
+    for (const words of refused) {
+      assert.equal((await bench.failure("SELECT :a", ...words))[0], ExitCode.usage, words.join());
+    }
+  });
+
   test("lets a script drop a protected table, and keeps the rows that refer to it", async (bench) => {
     const create = "CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);";
     await bench.sql(`${create} CREATE TABLE c (a REFERENCES p, b REFERENCES p ON DELETE CASCADE);

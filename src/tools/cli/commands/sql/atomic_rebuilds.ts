@@ -1,0 +1,238 @@
+/**
+ * Adds a transaction around the statements of a script that rebuild a table (find_rebuild.ts).
+ *
+ * SQLite ignores `PRAGMA foreign_keys` inside a transaction, and with foreign keys on, `DROP TABLE`
+ * cannot remove a table that has children. The added transaction therefore follows SQLite's own
+ * procedure: it turns foreign keys off before `BEGIN`, and checks them before `COMMIT` unless the
+ * script has turned them off itself. Afterwards, it applies the script's last setting.
+ *
+ * @module
+ */
+import type { Clock } from "../../../../base/runtime/runtime.ts";
+import { decodeCell } from "../../../../stores/sql/protocol/statement_result.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { positionOf } from "./dot_commands.ts";
+import {
+  changesRows,
+  changesSchema,
+  findRebuilds,
+  fitsTransaction,
+  foreignKeysSetBy,
+  type Rebuild,
+  tableUseOf,
+} from "./find_rebuild.ts";
+import { readAhead } from "./read_ahead.ts";
+import type { CallOptions, SqlStream } from "./sql_stream.ts";
+import type { Statement } from "./statement_reader.ts";
+
+const COUNT_VIOLATIONS = "SELECT count(*) FROM pragma_foreign_key_check";
+const ROLLBACK_TIMEOUT_MS = 5_000;
+const OWN_TRANSACTION_FIX = "put the whole rebuild between BEGIN and COMMIT, after " +
+  "PRAGMA foreign_keys = OFF";
+
+type Batches = AsyncGenerator<Statement[], void>;
+
+interface Session {
+  readonly stream: SqlStream;
+  readonly clock: Clock;
+  readonly callOptions: () => CallOptions;
+}
+
+/**
+ * Yields the statements of `input`. The caller must run each batch before it takes the next one. If
+ * the caller stops early, an added transaction is rolled back.
+ */
+export async function* withAtomicRebuilds(
+  input: AsyncIterable<Statement[]>,
+  session: Session,
+): Batches {
+  const planner = new RebuildPlanner(session);
+  const needsMore = (batch: readonly Statement[]): boolean => planner.needsMore(batch);
+  for await (const { statements, isEnd } of readAhead(input, session.clock, needsMore)) {
+    yield* planner.run(statements, isEnd);
+  }
+}
+
+/** Splits before and after each statement that can begin or end a transaction. */
+function* splitAtTransactions(statements: readonly Statement[]): Generator<Statement[], void> {
+  let start = 0;
+  for (const [at, statement] of statements.entries()) {
+    if (fitsTransaction(statement)) continue;
+    if (at > start) yield statements.slice(start, at);
+    yield [statement];
+    start = at + 1;
+  }
+  if (start < statements.length) yield statements.slice(start);
+}
+
+/** Returns the setting of foreign keys that the script expects before each statement, and after all. */
+function foreignKeySettings(statements: readonly Statement[], initial: boolean): boolean[] {
+  const settings = [initial];
+  for (const statement of statements) {
+    settings.push(foreignKeysSetBy(statement) ?? settings.at(-1)!);
+  }
+  return settings;
+}
+
+/**
+ * Extends each rebuild over its neighbors, such as its indexes and triggers. That stops at a query,
+ * whose output could block, and at a change of rows that may need the actions of foreign keys.
+ */
+function extendRebuilds(
+  rebuilds: readonly Rebuild[],
+  statements: readonly Statement[],
+  areKeysOn: readonly boolean[],
+): Rebuild[] {
+  const canJoin = (at: number): boolean => {
+    const statement = statements[at];
+    if (statement === undefined) return false;
+    if (changesRows(statement)) return !areKeysOn[at];
+    return changesSchema(statement) || statement.keyword === "PRAGMA";
+  };
+  const extended: Rebuild[] = [];
+  for (let { first, last } of rebuilds) {
+    const previous = extended.at(-1);
+    const previousLast = previous?.last ?? -1;
+    while (first > previousLast && canJoin(first - 1)) first -= 1;
+    if (first <= previousLast) first = extended.pop()!.first;
+    last = Math.max(last, previousLast);
+    while (canJoin(last + 1)) last += 1;
+    extended.push({ first, last });
+  }
+  return extended;
+}
+
+class RebuildPlanner {
+  readonly #session: Session;
+  /** The tables that the open transaction has copied, with the position of each copy. */
+  readonly #openCopies = new Map<string, string>();
+  /** Other clients may have written to these tables since their copy. */
+  readonly #committedCopies = new Map<string, string>();
+  readonly #temporaryTables = new Set<string>();
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** True if the statements after `batch` can decide how it must run. */
+  needsMore(batch: readonly Statement[]): boolean {
+    if (this.#session.stream.isInTransaction && batch.every(fitsTransaction)) {
+      return batch.some((one) => this.#committedCopies.has(tableUseOf(one).removes ?? ""));
+    }
+    return batch.some((one) => changesSchema(one) || tableUseOf(one).copies !== undefined);
+  }
+
+  /** `isEnd` is true if no statement follows these. */
+  async *run(statements: readonly Statement[], isEnd: boolean): Batches {
+    // A table that does not return, such as a staging table, is not being rebuilt.
+    const mayReturn = (table: string): boolean => {
+      const uses = statements.map(tableUseOf);
+      const lastUse = uses.findLast(({ adds, removes }) => adds === table || removes === table);
+      return !isEnd || lastUse?.adds === table;
+    };
+    for (const part of splitAtTransactions(statements)) {
+      for await (const batch of this.#addTransactions(part)) {
+        yield* this.#refuseSplitRebuilds(batch, mayReturn);
+      }
+    }
+  }
+
+  async *#addTransactions(statements: Statement[]): Batches {
+    const rebuilds = this.#session.stream.isInTransaction ? [] : findRebuilds(statements);
+    if (rebuilds.length === 0) return yield statements;
+    const areKeysOn = foreignKeySettings(statements, await this.#run("PRAGMA foreign_keys") === 1);
+    let start = 0;
+    for (const { first, last } of extendRebuilds(rebuilds, statements, areKeysOn)) {
+      yield statements.slice(start, first);
+      start = last + 1;
+      yield* this.#inTransaction(statements.slice(first, start), areKeysOn.slice(first, start + 1));
+    }
+    yield statements.slice(start);
+  }
+
+  /** `areKeysOn` is the result of `foreignKeySettings` for these statements. */
+  async *#inTransaction(statements: Statement[], areKeysOn: readonly boolean[]): Batches {
+    const { stream } = this.#session;
+    const uses = statements.map(tableUseOf);
+    const replacesTable = uses.some(({ removes }) =>
+      removes !== undefined && uses.some(({ adds }) => adds === removes)
+    );
+    const turnsKeysOff = replacesTable || areKeysOn.includes(false);
+    const needsCheck = turnsKeysOff &&
+      statements.some((one, at) => changesRows(one) && areKeysOn[at]);
+    const setKeys = (isOn: boolean): string => `PRAGMA foreign_keys = ${isOn ? "ON" : "OFF"}`;
+    let isCommitted = false;
+    try {
+      if (turnsKeysOff) await this.#run(setKeys(false));
+      await this.#run("BEGIN IMMEDIATE");
+      const oldViolations = needsCheck ? await this.#run(COUNT_VIOLATIONS) : 0;
+      yield statements.map((statement) => ({ ...statement, isLast: false, isInRebuild: true }));
+      if (needsCheck && await this.#run(COUNT_VIOLATIONS) > oldViolations) {
+        throw new CommandFailure("The rebuild of a table would violate a foreign key", {
+          exit: ExitCode.condition,
+          applied: "no",
+          why: ["no ON DELETE or ON UPDATE action runs during a rebuild"],
+          fix: ["correct or delete the rows before the rebuild"],
+        });
+      }
+      // The caller sends this statement, because it reports what has been committed.
+      const commit = { text: "COMMIT", keyword: "COMMIT", isLast: false, isInRebuild: true };
+      yield [{ ...statements.at(-1)!, ...commit }];
+      isCommitted = true;
+    } finally {
+      // The prompt continues after an error. These calls ignore Ctrl-C, and their own failures.
+      const undo = { timeoutMs: ROLLBACK_TIMEOUT_MS, cannotCommit: true };
+      if (!isCommitted) await stream.run(["ROLLBACK"], undo);
+      if (!isCommitted && turnsKeysOff) await stream.run([setKeys(areKeysOn[0]!)], undo);
+    }
+    if (turnsKeysOff) await this.#run(setKeys(areKeysOn.at(-1)!));
+  }
+
+  /**
+   * Stops before a table is removed if its copy was committed earlier. That happens if the script
+   * has a `COMMIT` or a `VACUUM` in between, or if the rest of the rebuild has arrived too late.
+   */
+  *#refuseSplitRebuilds(
+    batch: Statement[],
+    mayReturn: (table: string) => boolean,
+  ): Generator<Statement[], void> {
+    for (const [at, statement] of batch.entries()) {
+      const { copies = [], removes, adds, isTemporary } = tableUseOf(statement);
+      if (isTemporary) this.#temporaryTables.add(adds!);
+      for (const table of copies) {
+        // A script can copy most rows first, and the rest in the transaction that removes the table.
+        this.#committedCopies.delete(table);
+        this.#openCopies.set(table, positionOf(statement));
+      }
+      if (removes === undefined) continue;
+      const copy = this.#committedCopies.get(removes);
+      this.#committedCopies.delete(removes);
+      this.#openCopies.delete(removes);
+      if (copy === undefined || this.#temporaryTables.has(removes)) continue;
+      if (!mayReturn(removes)) continue;
+      yield batch.slice(0, at);
+      throw new CommandFailure(
+        `Refused to remove the table "${removes}" on ${positionOf(statement)}`,
+        {
+          exit: ExitCode.refused,
+          applied: "no",
+          why: [`its copy on ${copy} is in another transaction, so it may lack newer writes`],
+          fix: [OWN_TRANSACTION_FIX],
+        },
+      );
+    }
+    yield batch;
+    if (this.#session.stream.isInTransaction) return;
+    for (const [table, position] of this.#openCopies) this.#committedCopies.set(table, position);
+    this.#openCopies.clear();
+  }
+
+  /** Returns the first value of the result as a number. */
+  async #run(sql: string): Promise<number> {
+    const { stream, callOptions } = this.#session;
+    const { results, failure } = await stream.run([sql], { ...callOptions(), cannotCommit: true });
+    if (failure !== null) throw failure;
+    const cell = results[0]!.rows[0]?.[0];
+    return cell === undefined ? 0 : Number(decodeCell(cell));
+  }
+}
