@@ -18,7 +18,14 @@ import { originalColumnName } from "./rewrite_statement.ts";
 import { SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import type { Statement } from "../text/statement.ts";
 import { rewriteVectorSyntax } from "./vector_search.ts";
-import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
+import {
+  canWrap,
+  refuseTruncatedText,
+  unwrapRow,
+  unwrapRows,
+  wrapQuery,
+  wrapReturning,
+} from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
 
@@ -81,6 +88,9 @@ export function runStatement(
     // A transaction gives both statements the same schema.
     return resultJson(connection.isInTransaction ? read() : withSavepoint(connection, read));
   }
+  const returnedColumns = truncatesText && kind === "change" && statement.hasReturning
+    ? connection.withPrepared(statement, describeColumns, { isFresh: true })
+    : null;
   const readTable = (prepared: NativeStatement): string => {
     if (iterateHidesErrors && kind === "query" && input.wantsRows) {
       // `all` reports errors but cannot stop early, so check the size first.
@@ -88,10 +98,15 @@ export function runStatement(
       encoder.encodeRows(prepared.iterate(...args));
       encoder.freeBytes = freeBytes;
     }
-    return tableOf(
-      prepared[iterateHidesErrors ? "all" : "iterate"](...args),
-      () => describeColumns(prepared),
-    );
+    const rows = prepared[iterateHidesErrors ? "all" : "iterate"](...args);
+    if (returnedColumns !== null) return tableOf(unwrapEach(rows), () => returnedColumns);
+    const table = tableOf(rows, () => describeColumns(prepared));
+    if (truncatesText && kind === "query" && table.includes('"type":"text"')) {
+      const search = (sql: string): SqlValue[][] =>
+        connection.withPrepared({ sql, kind }, (query) => query.all(...args), { boundBytes });
+      refuseTruncatedText(statement.sql, prepared.columns().length, search);
+    }
+    return table;
   };
   const changeResult = (table: string, [changes, rowid]: readonly unknown[]): string => {
     const hasRowid = rowid !== 0n || verb === "insert" || verb === "replace";
@@ -124,11 +139,21 @@ export function runStatement(
     const { changes, lastInsertRowid } = counters.read();
     return changeResult(table, [changes, lastInsertRowid]);
   };
-  const execute = (): string => connection.withPrepared(statement, runCounted, { boundBytes });
+  const sql = returnedColumns === null
+    ? statement.sql
+    : wrapReturning(statement.sql, returnedColumns.map(({ name }) => name));
+  const execute = (): string => connection.withPrepared({ sql, kind }, runCounted, { boundBytes });
+  // The search for truncated text must see the same rows as the query.
+  const needsSnapshot = truncatesText && kind === "query" && !connection.isInTransaction;
+  if (needsSnapshot && !connection.defersNextTransaction) return withSavepoint(connection, execute);
   if (statement.leadingTokens.startsWith("drop table ")) {
     return dropTable(connection, statement.sql, execute);
   }
   return execute();
+}
+
+function* unwrapEach(rows: Iterable<SqlValue[]>): Generator<SqlValue[], void> {
+  for (const row of rows) yield unwrapRow(row);
 }
 
 /**
@@ -191,7 +216,7 @@ export function withSavepoint(connection: Connection, read: () => string): strin
   }
 }
 
-function describeColumns(prepared: NativeStatement): object[] {
+function describeColumns(prepared: NativeStatement): { name: string; decltype: string | null }[] {
   return prepared.columns()
     .map(({ name, type }) => ({ name: originalColumnName(name), decltype: type }));
 }

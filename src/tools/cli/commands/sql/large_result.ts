@@ -28,7 +28,12 @@ import { originalColumnName } from "../../../../stores/sql/sqlite/rewrite_statem
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
 import { parseStatement } from "../../../../stores/sql/text/statement.ts";
 import { rewriteVectorSyntax } from "../../../../stores/sql/sqlite/vector_search.ts";
-import { canWrap, unwrapRows, wrapQuery } from "../../../../stores/sql/sqlite/wrapped_query.ts";
+import {
+  canWrap,
+  refuseTruncatedText,
+  unwrapRows,
+  wrapQuery,
+} from "../../../../stores/sql/sqlite/wrapped_query.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { NoSuchFieldError } from "../../format/json.ts";
@@ -316,6 +321,10 @@ async function printQuery(
     const { iterateHidesErrors, truncatesText } = sqliteQuirks();
     const isWrapped = (iterateHidesErrors || truncatesText) && canWrap(sql);
     if (iterateHidesErrors && !isWrapped) throw new Error("Deno cannot stream a compound query");
+    if (truncatesText && !isWrapped) {
+      const search = (text: string): unknown[] => prepareNative(database, text).all(...bindings);
+      refuseTruncatedText(sql, columns.length, search);
+    }
     const rows = isWrapped
       ? unwrapRows(prepareNative(database, wrapQuery(sql, columns.length)), bindings)
       : prepared.iterate(...bindings);
