@@ -105,10 +105,10 @@ describe("--archive-keys", () => {
     const { revision } = await world.document("put a 1");
     for (const line of ["put a 2", "del deleted", "put expired 1 --ttl 2s"]) await world.exec(line);
     await world.pass(2 * ARCHIVED_MS);
-    const live = await world.exec("export");
+    const live = await world.exec("export -q");
     world.stopAll();
-    assert.equal(await world.exec(`export --from ${SHARE}`), live);
-    const keys = (flags: string) => world.exec(`export --from ${SHARE} --field key ${flags}`);
+    assert.equal(await world.exec(`export -q --from ${SHARE}`), live);
+    const keys = (flags: string) => world.exec(`export -q --from ${SHARE} --field key ${flags}`);
     assert.equal(await keys(`--at ${revision}`), "a\ndeleted\n");
     assert.equal(await keys(`--file ${world.backups.at(-1)!.file}`), "deleted\n");
   });

@@ -52,7 +52,7 @@ export async function checkCsv(
   const types: InferredType[] = [];
   const addRow = (row: CsvRow): void => {
     row.fields.forEach((field, at) => {
-      types[at] ??= new InferredType(source.detectTypes ?? false);
+      types[at] ??= new InferredType(source.detectTypes ?? false, reader.mayGroupWithDots);
       types[at].add(field, row.line);
     });
     writer.add(row);

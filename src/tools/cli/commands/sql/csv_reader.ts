@@ -20,6 +20,7 @@ import {
   type ParsedRecord,
   type Quotes,
 } from "./csv_fields.ts";
+import { needsApostrophe } from "./sql_result.ts";
 
 const DELIMITERS = [",", ";", "\t"];
 /** The delimiter is chosen after this much text has arrived. */
@@ -31,6 +32,11 @@ const PARSER_ERRORS: Readonly<Record<string, string>> = {
   CSV_QUOTE_NOT_CLOSED: "A quoted field has no closing quote",
   CSV_MAX_RECORD_SIZE: "The row exceeds 8MiB, or a closing quote is missing",
 };
+const SHORT_ROW_FIX = "if rows omit their last fields, add --pad-short-rows to load those as NULL";
+const APOSTROPHE_FIX = [
+  "if raft sql --csv wrote the file without --exact, add --apostrophes remove",
+  "if the apostrophe is a part of the text, add --apostrophes keep",
+];
 const BYTE_ORDER_MARKS = /^\ufeff+/;
 const LINE_WITHOUT_VALUES = /^[\s,;]*$/;
 const FIRST_LINE = /^([^\r\n]*)(\r\n?|\n)/;
@@ -46,6 +52,9 @@ export interface CsvOptions {
   readonly skip?: number | undefined;
   readonly quotes?: Quotes | undefined;
   readonly keepEmptyRows?: boolean;
+  readonly padShortRows?: boolean;
+  /** What to do with the apostrophe that `raft sql --csv` puts before a formula. */
+  readonly apostrophes?: "keep" | "remove" | undefined;
 }
 
 export interface CsvRow {
@@ -107,6 +116,11 @@ export class CsvReader {
 
   get hasHeader(): boolean {
     return this.#options.columns === undefined;
+  }
+
+  /** Where 1.000 means a thousand, the comma is the decimal mark, so files use another delimiter. */
+  get mayGroupWithDots(): boolean {
+    return !this.delimiters.includes(",");
   }
 
   async read(texts: AsyncGenerator<string, void>, onRow: (row: CsvRow) => void): Promise<void> {
@@ -272,7 +286,7 @@ export class CsvReader {
     if (raw.length > ROW_BYTES_MAX) this.#limitRow(lengthWithoutQuotes(raw));
     this.#unfinishedLength = 0;
     this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
-    const fields = fieldReader.read(parsed, line);
+    const fields = fieldReader.read(parsed, line).map((field) => this.#unescape(field, line));
     const isHeader = names.length === 0;
     if (isHeader) {
       this.hasQuotedHeader = raw.startsWith('"');
@@ -281,8 +295,13 @@ export class CsvReader {
     if (fields.length !== names.length) {
       const isBlankLine = record.join("").trim() === "";
       if (isBlankLine) return;
-      const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
-      throw csvError(line, cause, [...QUOTE_FIX, DELIMITER_FIX, TITLE_FIX]);
+      const isShort = fields.length < names.length;
+      if (!isShort || !this.#options.padShortRows) {
+        const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
+        const fix = [...QUOTE_FIX, DELIMITER_FIX, TITLE_FIX];
+        throw csvError(line, cause, isShort ? [SHORT_ROW_FIX, ...fix] : fix);
+      }
+      while (fields.length < names.length) fields.push(null);
     }
     // A field is null if it is empty and has no quotes.
     if (!this.#options.keepEmptyRows && fields.every((field) => field === null)) {
@@ -290,13 +309,24 @@ export class CsvReader {
     }
     this.#noteUnnamedValues(fields, line);
     // A second header, as in concatenated files, would otherwise be imported as data.
-    if (this.hasHeader && names.every((name, at) => name === record[at]!.trim())) {
+    if (this.hasHeader && names.every((name, at) => name === fieldText(fields[at]!).trim())) {
       const fix = ["remove the line; if it is data, add --skip 1 --columns NAME,…"];
       throw csvError(line, "The row repeats the header", fix);
     }
     // MySQL and PostgreSQL export NULL as `\N`, so the user may expect a NULL.
     if (fields.includes("\\N")) this.warn("null", line, "\\N was stored as text, not as NULL");
     onRow({ line, fields });
+  }
+
+  #unescape(field: CsvField, line: number): CsvField {
+    const { apostrophes } = this.#options;
+    const mayBeEscaped = typeof field === "string" && field[0] === "'" && needsApostrophe(field);
+    if (!mayBeEscaped || apostrophes === "keep") return field;
+    if (apostrophes === "remove") return field.slice(1);
+    const cause = `The apostrophe in "${
+      field.slice(0, 40)
+    }" may have been added to escape a formula`;
+    throw csvError(line, cause, APOSTROPHE_FIX);
   }
 
   #noteUnnamedValues(fields: readonly CsvField[], line: number): void {

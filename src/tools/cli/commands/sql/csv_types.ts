@@ -4,15 +4,16 @@
  * these rules in order:
  *
  * 1. Use an _exact_ type: a numeric type or BLOB in which every value prints back unchanged.
- * 2. With `--detect-types`, use a numeric type if only spellings change, as for the price `1.50`
- *    (`NumberDetector`). Identifiers such as `007` and software releases such as `1.10`
- *    (`ReleaseDetector`) would change their meaning, so they do not count as numbers.
+ * 2. Use a numeric type if only spellings change, as for the price `1.50` (`NumberDetector`).
+ *    Identifiers such as `007` and software releases such as `1.10` (`ReleaseDetector`) would
+ *    change their meaning, so they do not count as numbers. An _ambiguous_ column, which has
+ *    another plausible reading, needs `--detect-types`.
  * 3. Otherwise use TEXT.
  *
  * @module
  */
 import { type CsvField, fieldText } from "./csv_fields.ts";
-import { fitsFloat, isInt64, NUMBER } from "./csv_values.ts";
+import { fitsFloat, isInt64, NUMBER, THOUSANDS_WITH_DOT } from "./csv_values.ts";
 
 /** A number within this many first rows suggests that the user expects a numeric column. */
 const SAMPLE_ROWS = 20;
@@ -72,6 +73,7 @@ class ReleaseDetector {
   #hasSignOfReleases = false;
   /** The first value such as 1.10, which would become 1.1. */
   #firstTrailingZero: Cell | undefined;
+  #hasOnlyCommonMinors = true;
 
   add(text: string, line: number): void {
     const release = RELEASE.exec(text);
@@ -83,6 +85,7 @@ class ReleaseDetector {
     // A whole number can be a release or a price, so it is no evidence.
     if (minor === undefined) return;
     this.#addMinorLength(release[1]!, minor.length);
+    this.#hasOnlyCommonMinors &&= Number(minor) <= COMMON_MINOR_MAX;
     // As a number, 1.0 still names the same release, unlike 1.10.
     const hasTrailingZero = minor !== "0" && minor.endsWith("0");
     if (!hasTrailingZero) return;
@@ -100,6 +103,11 @@ class ReleaseDetector {
     this.#lengthByMajor.set(key, length);
   }
 
+  /** True for 3.10, 3.11 and 3.12, which are equally plausible as prices. */
+  get isAmbiguous(): boolean {
+    return this.#hasOnlyReleases && this.#hasOnlyCommonMinors && this.#hasSignOfReleases;
+  }
+
   /** If the values look like releases: the first one that a numeric column would change. */
   get firstChangedRelease(): Cell | undefined {
     const hasMixedLengths = this.#minorLengths.size > 1;
@@ -113,6 +121,13 @@ class NumberDetector {
   readonly #releases = new ReleaseDetector();
   #firstNonNumber: Cell | undefined;
   #hasLargeInteger = false;
+  #hasExponent = false;
+  /** True while every dot may separate thousands, as in `12.500`. */
+  #mayGroupWithDots: boolean;
+
+  constructor(mayGroupWithDots: boolean) {
+    this.#mayGroupWithDots = mayGroupWithDots;
+  }
 
   add(text: string, line: number): void {
     // One such value makes the column TEXT, whatever follows.
@@ -121,7 +136,14 @@ class NumberDetector {
     const isNumber = isInteger ? isInt64(text) : DECIMAL.test(text) && fitsFloat(text);
     if (!isNumber) this.#firstNonNumber = { line, text };
     this.#hasLargeInteger ||= isInteger && !Number.isSafeInteger(Number(text));
+    this.#hasExponent ||= /e/i.test(text);
+    this.#mayGroupWithDots &&= isInteger || THOUSANDS_WITH_DOT.test(text);
     this.#releases.add(text, line);
+  }
+
+  /** True if the values may also be codes such as `12e3`, releases, or grouped integers. */
+  get isAmbiguous(): boolean {
+    return this.#hasExponent || this.#releases.isAmbiguous || this.#mayGroupWithDots;
   }
 
   /** The value that requires the type TEXT, if there is one. */
@@ -139,8 +161,7 @@ class NumberDetector {
 
 export class InferredType {
   readonly #detectsTypes: boolean;
-  /** Also runs without `--detect-types`, so that a warning advises the flag only if it helps. */
-  readonly #detector = new NumberDetector();
+  readonly #detector: NumberDetector;
   /** The types in which every value so far prints back unchanged, in order of preference. */
   #exactTypes = ["INTEGER", "REAL", "NUMERIC", "BLOB"];
   /** The value that ruled out the last of these types. */
@@ -149,7 +170,9 @@ export class InferredType {
   #hasValues = false;
   #hasNumberInSample = false;
 
-  constructor(detectsTypes: boolean) {
+  /** `mayGroupWithDots` is true if the file may write a thousand as `1.000`. */
+  constructor(detectsTypes: boolean, mayGroupWithDots: boolean) {
+    this.#detector = new NumberDetector(mayGroupWithDots);
     this.#detectsTypes = detectsTypes;
   }
 
@@ -168,7 +191,8 @@ export class InferredType {
 
   get type(): string {
     if (!this.#hasValues) return "TEXT";
-    return this.#exactTypes[0] ?? (this.#detectsTypes ? this.#detector.type : "TEXT");
+    const needsFlag = this.#detector.isAmbiguous && !this.#detectsTypes;
+    return this.#exactTypes[0] ?? (needsFlag ? "TEXT" : this.#detector.type);
   }
 
   /**

@@ -1,7 +1,7 @@
 /**
  * Converts CSV fields to the arguments of an `INSERT`, according to the column's type affinity.
  * SQLite silently changes some values in a numeric column, such as `007` to 7, so the converters
- * also warn of such changes.
+ * also report such changes.
  *
  * A field is a string, or a `{ blob }` if the file has an unquoted literal such as `x'00ff'`.
  *
@@ -19,8 +19,10 @@ const INTEGER_UP_TO_19_DIGITS = /^\s*[-+]?0*\d{1,19}\s*$/;
 const EXPONENT_OR_POINT = /e.*|\./gi;
 const WITHOUT_OUTER_ZEROS = /[1-9](\d*[1-9])?/;
 const LEADING_ZERO = /^\s*[-+]?0\d/;
+/** How `raft sql --csv` and SQLite write infinity. */
+const INFINITY = /^-?(1e999|9\.0e\+999)$/;
 /** In some countries, `12.500` means 12500. */
-const THOUSANDS_WITH_DOT = /^-?[1-9]\d{0,2}\.\d{3}$/;
+export const THOUSANDS_WITH_DOT: RegExp = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
 export function isInt64(text: string): boolean {
   if (!INTEGER_UP_TO_19_DIGITS.test(text)) return false;
@@ -47,17 +49,21 @@ export function fitsFloat(text: string): boolean {
   return isPrintedFloat && digits === significantDigits(value.toPrecision(digits.length));
 }
 
-/**
- * Returns an argument in the JSON form of the SQL protocol. Calls `warn` if the stored value may
- * surprise the user.
- */
-export type Convert = (field: NonNullable<CsvField>, warn: (problem: string) => void) => object;
+export interface Problems {
+  /** Called if the stored value may surprise the user. */
+  warn(problem: string): void;
+  /** Called if the stored value lacks digits of the field. */
+  losesDigits(reason: string): void;
+}
+
+/** Returns an argument in the JSON form of the SQL protocol. */
+export type Convert = (field: NonNullable<CsvField>, problems: Problems) => object;
 
 function toText(field: NonNullable<CsvField>): object {
   return { type: "text", value: fieldText(field) };
 }
 
-function toTextOrBlob(field: NonNullable<CsvField>, warn: (problem: string) => void): object {
+function toTextOrBlob(field: NonNullable<CsvField>, { warn }: Problems): object {
   // PostgreSQL prints a blob as `\x00ff`. That form is not decoded, but the user may expect it.
   if (fieldText(field).startsWith("\\x")) warn("was stored as text; write a blob as x'00ff'");
   if (typeof field === "string") return toText(field);
@@ -85,17 +91,17 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   if (affinity === "BLOB") return toTextOrBlob;
   // A type such as DATE has numeric affinity too, but text is normal there, and needs no warning.
   const expectsNumbers = affinity !== "NUMERIC" || /NUM|DEC|BOOL/i.test(type);
-  return (text, warn) => {
+  return (text, { warn, losesDigits }) => {
     if (typeof text !== "string" || !NUMBER.test(text)) {
       if (expectsNumbers) warn("is not a number, and was stored as text");
       return toText(text);
     }
-    if (LEADING_ZERO.test(text)) warn("lost digits: a number has no leading zeros");
+    if (LEADING_ZERO.test(text)) losesDigits("a number has no leading zeros");
     // A JavaScript number would round a large integer. Send text, which SQLite converts exactly.
     // A REAL column rounds integers too, so its values need the check below.
     if (affinity !== "REAL" && isInt64(text)) return toText(text);
     const value = Number(text);
-    if (!fitsFloat(text)) warn("lost digits: it was rounded");
+    if (!fitsFloat(text) && !INFINITY.test(text)) losesDigits("SQLite rounds it");
     if (mayGroupWithDots && THOUSANDS_WITH_DOT.test(text)) {
       warn("was read with a decimal point, not a thousands separator");
     }

@@ -26,6 +26,7 @@ import {
   matchColumns,
   type TableColumn,
 } from "./csv_columns.ts";
+import { csvError } from "./csv_errors.ts";
 import { fieldText } from "./csv_fields.ts";
 import { type CsvRow, foldName } from "./csv_reader.ts";
 import { affinityOf, type Convert, converterFor } from "./csv_values.ts";
@@ -62,11 +63,16 @@ const LIMIT_FIX = "if the transaction was too large or too slow, split the file,
   "nodes with a higher --sql-transaction-size or --sql-timeout";
 const WARNINGS_WITH_FLAG: readonly string[] = ["empty", "header", "joined"];
 const LARGE_ROW_FIX = "shorten the row, or remove it from the file";
+const DIGIT_LOSS_FIX = [
+  "to keep the value, import it into a TEXT column",
+  "to store it as a number anyway, add --allow-digit-loss",
+];
 
 interface ImportOptions extends CsvSource {
   /** The SQL session. If it has an open transaction, the import becomes a part of it. */
   readonly stream: SqlStream;
   readonly table: string;
+  readonly allowDigitLoss?: boolean;
 }
 
 interface Imported {
@@ -332,14 +338,15 @@ class TableLoader {
   #toValue({ line, fields }: CsvRow, column: Column): object {
     const { reader } = this.#csv;
     const field = fields[column.at] ?? null;
-    const warn = (problem: string): void => {
-      const name = quoteName(column.name);
+    const subject = (): string => {
       const cell = field === null ? "an empty cell" : `"${fieldText(field).slice(0, 40)}"`;
-      reader.warn(
-        name + problem,
-        line,
-        `${cell} in the column ${name} ${problem} (first occurrence)`,
-      );
+      return `${cell} in the column ${quoteName(column.name)}`;
+    };
+    const warn = (problem: string): void =>
+      reader.warn(column.name + problem, line, `${subject()} ${problem} (first occurrence)`);
+    const losesDigits = (reason: string): void => {
+      if (this.#options.allowDigitLoss) return warn(`lost digits: ${reason}`);
+      throw csvError(line, `${subject()} would lose digits: ${reason}`, DIGIT_LOSS_FIX);
     };
     if (field === null) {
       if (!this.#emptyTextColumns.has(column)) return { type: "null" };
@@ -360,7 +367,7 @@ class TableLoader {
         );
       }
     }
-    return column.convert(field, warn);
+    return column.convert(field, { warn, losesDigits });
   }
 
   /** Runs a query whose only parameter is the name of the table. */

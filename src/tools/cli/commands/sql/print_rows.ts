@@ -19,7 +19,7 @@ import {
   decodeCell,
   type StatementResult,
 } from "../../../../stores/sql/protocol/statement_result.ts";
-import { cellToCsv, cellToJson, cellToText, looksLikeFormula } from "./sql_result.ts";
+import { cellToCsv, cellToJson, cellToText, needsApostrophe } from "./sql_result.ts";
 
 export const MODES = ["list", "tabs", "csv", "column", "table", "box", "line", "json"] as const;
 type Mode = (typeof MODES)[number];
@@ -169,7 +169,7 @@ async function* plainChunks(
   let hasEscaped = false;
   const format = (row: Row): string => {
     if (mode === "csv") {
-      hasEscaped ||= !isExact && row.some(looksLikeFormula);
+      hasEscaped ||= !isExact && row.some(needsApostrophe);
       return row.map((cell) => cellToCsv(cell, isExact)).join(",");
     }
     if (mode !== "line") return row.map(cellToText).join(mode === "tabs" ? "\t" : "|");

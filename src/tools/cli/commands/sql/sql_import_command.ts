@@ -39,7 +39,7 @@ const LEADER_QUERY = "SELECT * FROM pragma_schema_version";
 
 async function addRows(
   context: CommandContext,
-  options: Omit<CsvSource, "signal"> & { readonly table: string },
+  options: Omit<CsvSource, "signal"> & { readonly table: string; readonly allowDigitLoss: boolean },
 ): Promise<CommandResult> {
   const { file, table, encoding } = options;
   const delimiter = options.delimiter?.replace(/^(tab|\\t)$/, "\t");
@@ -112,7 +112,6 @@ export const sqlImport = declareCommand({
     "--timeout limits only the time to find the leader.",
   examples: {
     "raft sql import users.csv --table users": "add rows to one table",
-    "raft sql import prices.csv --table prices --detect-types": "store prices as numbers",
     "raft sql import app.db": "load a file into a new cluster",
     "raft sql import app.db --force": "replace all existing tables and their data",
   },
@@ -124,7 +123,13 @@ export const sqlImport = declareCommand({
     table: optional(
       text({ placeholder: "NAME", summary: "Add the rows of a CSV file to this table" }),
     ),
-    detectTypes: toggle({ summary: "In a new table, store 10.50 and 1e3 as numbers" }),
+    detectTypes: toggle({
+      summary: "In a new table, also store 1e3 and ambiguous decimals as numbers",
+    }),
+    allowDigitLoss: toggle({ summary: "Let numeric columns round values and drop leading zeros" }),
+    apostrophes: optional(choice(["keep", "remove"], {
+      summary: "What to do with the apostrophe that raft sql --csv puts before a formula",
+    })),
     delimiter: optional(text({ placeholder: "CHAR", summary: "The CSV delimiter, or tab" })),
     quotes: optional(
       choice(["csv", "literal"], { summary: "Whether quotes enclose fields or are text" }),
@@ -135,6 +140,7 @@ export const sqlImport = declareCommand({
       integer({ placeholder: "LINES", min: 0, summary: "Ignore the first CSV lines" }),
     ),
     keepEmptyRows: toggle({ summary: "Load empty CSV rows as NULL values" }),
+    padShortRows: toggle({ summary: "Load the missing last fields of a CSV row as NULL" }),
     force: toggle({ summary: "Replace a database that has tables" }),
     sqlExtensions: optional(nameList({ placeholder: "FILE,…", summary: "Extensions to load" })),
   }),

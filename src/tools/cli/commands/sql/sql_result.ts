@@ -39,9 +39,14 @@ const SIGNED_NUMBER = /^[-+][.,]?\d[\d.,]*(e[-+]?\d+)?$/i;
 /** Without quotes, this text would be split, trimmed, or read as NULL or as a blob. */
 const NEEDS_QUOTES = /[",;\t\r\n]|^\s|\s$|^$|^x'/i;
 
-/** True if a spreadsheet could run the cell as a formula. */
-export function looksLikeFormula(cell: SqlValue): boolean {
-  return typeof cell === "string" && FORMULA.test(cell) && !SIGNED_NUMBER.test(cell);
+/**
+ * True if a spreadsheet could run the cell as a formula. It is also true if apostrophes precede such
+ * a formula, so that an import can always undo the escape by removing one of them.
+ */
+export function needsApostrophe(cell: SqlValue): boolean {
+  if (typeof cell !== "string") return false;
+  const text = cell.replace(/^'+/, "");
+  return FORMULA.test(text) && !SIGNED_NUMBER.test(text);
 }
 
 /**
@@ -51,6 +56,6 @@ export function looksLikeFormula(cell: SqlValue): boolean {
 export function cellToCsv(cell: SqlValue, isExact: boolean): string {
   // SQLite would import the word as text.
   if (typeof cell !== "string") return cellToText(cell).replace("Infinity", "1e999");
-  const text = !isExact && looksLikeFormula(cell) ? `'${cell}` : cell;
+  const text = !isExact && needsApostrophe(cell) ? `'${cell}` : cell;
   return NEEDS_QUOTES.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

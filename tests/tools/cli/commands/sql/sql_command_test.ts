@@ -8,7 +8,11 @@ import { fileURLToPath } from "node:url";
 import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
 import { FileError, type Runtime } from "../../../../../src/base/runtime/runtime.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
-import { loadSqlite, prepareNative } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
+import {
+  loadSqlite,
+  prepareNative,
+  sqliteQuirks,
+} from "../../../../../src/base/runtime/shared/node_sqlite.ts";
 import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { decodeNotRun, decodeQuestion } from "../../../../../src/stores/sql/protocol/stamp.ts";
@@ -136,6 +140,20 @@ describe("raft sql", () => {
     assert.equal(await bench.sql(select), "9223372036854775807|1|x'00ff'||2.0|Infinity\n");
     assert.equal(await bench.sql(`DELETE FROM t; ${select}`, "--field", "rows.0.1"), "1\n");
     assert.equal(await bench.sql(".tables\n.schema t"), "t\nCREATE TABLE t (a UNIQUE);\n");
+  });
+
+  test("never truncates text at a NUL", async (bench) => {
+    const value = "'a' || char(0) || 'b'";
+    const returned = await bench.sql(
+      `INSERT INTO t VALUES (${value}) RETURNING *, a x, 2.0, "a"`,
+      "--csv",
+    );
+    assert.equal(returned, "a,x,2.0,a\na\0b,a\0b,2.0,a\0b\n");
+    for (const sql of ["SELECT 1 UNION SELECT a FROM t", `VALUES (1), (${value})`]) {
+      const { exit, output } = await bench.run(["sql", sql]);
+      const expected = sqliteQuirks().truncatesText ? [ExitCode.usage, ""] : [0, "1\na\0b\n"];
+      assert.deepEqual([exit, output], expected, sql);
+    }
   });
 
   test("lists a running statement safely, and kills it", async (bench) => {
@@ -627,8 +645,8 @@ describe("raft sql import --table", () => {
   }
   const manyRows = Array.from({ length: 4_100 }, (_, id) => `${id}\n`).join("");
 
-  test("creates numeric columns only for values that print back unchanged", async (bench) => {
-    const rows = "9223372036854775807,2.0,2,01,1.50,9223372036854775808,x'00'\n" +
+  test("prefers the types in which values print back unchanged", async (bench) => {
+    const rows = "9223372036854775807,2.0,2,01,1e3,9223372036854775808,x'00'\n" +
       "-1,1.2345678901234568e-300,0.5,1,1.5,1,\n";
     const { output } = await load(bench, `a,b,c,d,e,f,g\n${rows}`, "u", "--json");
     assert.deepEqual(JSON.parse(output), { file: "-", table: "u", rows: 2, created: true });
@@ -637,12 +655,12 @@ describe("raft sql import --table", () => {
     assert.equal(types, "INTEGER,REAL,NUMERIC,TEXT,TEXT,TEXT,BLOB\n");
   });
 
-  test("detects numbers only with --detect-types, and names that flag", async (bench) => {
+  test("detects plain decimals, and ambiguous numbers only with --detect-types", async (bench) => {
     const columns = [
       ["REAL", "9.99", "10.50"],
       ["REAL", "9.5", "120.00"],
       ["REAL", "2", "1.0"],
-      ["REAL", "1E+05", "1.000000000000000056e-01"],
+      ["REAL", "12.500", "1.250"],
       ["NUMERIC", "9007199254740993", "1.0"],
       ["INTEGER", "1", "2"],
       ["TEXT", "1.1", "1.10"],
@@ -653,13 +671,19 @@ describe("raft sql import --table", () => {
       ["TEXT", "1.50", "0.12345678901234567890123"],
       ["TEXT", "1.50", "1e-999"],
       ["TEXT", "1", "+15550100"],
+      ["REAL", "1E+05", "1.000000000000000056e-01"],
+      ["REAL", "3.10", "3.11"],
     ];
     const [types, ...rows] = [0, 1, 2].map((at) => columns.map((column) => column[at]).join(","));
     const csv = [columns.map((_, at) => `c${at}`).join(","), ...rows].join("\n");
-    assert.equal((await load(bench, csv, "u")).errors.match(/--detect-types/g)?.length, 6);
+    const typesOf = (table: string): Promise<string> =>
+      bench.sql(`SELECT group_concat(type) FROM pragma_table_info('${table}')`);
+    assert.equal((await load(bench, csv, "u")).errors.match(/--detect-types/g)?.length, 2);
+    assert.equal(await typesOf("u"), `${types!.replace(/REAL,REAL$/, "TEXT,TEXT")}\n`);
     assert.doesNotMatch((await load(bench, csv, "v", "--detect-types")).errors, /--detect-types/);
-    const created = await bench.sql("SELECT group_concat(type) FROM pragma_table_info('v')");
-    assert.equal(created, `${types}\n`);
+    assert.equal(await typesOf("v"), `${types}\n`);
+    await load(bench, "a;b\n12.500;12.500\n800;9.99", "w");
+    assert.equal(await typesOf("w"), "TEXT,REAL\n");
     assert.equal(await bench.sql("SELECT max(c0), max(c4) FROM v"), "10.5|9007199254740993\n");
   });
 
@@ -725,11 +749,39 @@ describe("raft sql import --table", () => {
     assert.deepEqual([exit, errors.match(/line \d/g)], [ExitCode.badData, ["line 2"]]);
   });
 
-  test("matches existing columns by name, and warns if digits are lost", async (bench) => {
+  test("matches existing columns by name, and loses digits only if allowed", async (bench) => {
     await bench.sql("CREATE TABLE u (a INTEGER, b REAL, c DEFAULT 7)");
-    const { errors } = await load(bench, "B,a\n1.50,1\n2,01\n9007199254740993,3", "U");
+    for (const row of ["01,1", "89014103211118510720,1", "1,9007199254740993", "1,1e400"]) {
+      const { exit, errors } = await load(
+        bench,
+        `a,b\n${manyRows.replaceAll("\n", ",1\n")}${row}`,
+        "u",
+      );
+      assert.deepEqual([exit, errors.match(/line \d+/g)], [ExitCode.badData, ["line 4102"]], row);
+    }
+    const csv = "B,a\n1.50,1\n2,01\n9007199254740993,3";
+    const { errors } = await load(bench, csv, "U", "--allow-digit-loss");
     assert.deepEqual(errors.match(/line \d+/g), ["line 3", "line 4"]);
     assert.equal(await bench.sql("SELECT * FROM u"), "1|1.5|7\n1|2.0|7\n3|9007199254740992.0|7\n");
+  });
+
+  test("asks whether an apostrophe escapes a formula, and can undo the export", async (bench) => {
+    await bench.sql("INSERT INTO t VALUES ('+1 555'), ('''=a'), ('''b'), ('''-1'), (char(9))");
+    const csv = await bench.sql("--csv", 'SELECT a AS "@a" FROM t');
+    const { exit, errors } = await load(bench, csv, "u");
+    assert.deepEqual([exit, /--apostrophes/.test(errors)], [ExitCode.badData, true]);
+    await load(bench, csv, "u", "--apostrophes", "remove");
+    assert.equal(await bench.sql('SELECT "@a" FROM u'), await bench.sql("SELECT a FROM t"));
+    await load(bench, "a\n'=a", "v", "--apostrophes", "keep");
+    assert.equal(await bench.sql("SELECT a FROM v"), "'=a\n");
+  });
+
+  test("pads short rows only with the flag that its error names", async (bench) => {
+    const csv = "a,b,c\n1,2,3\n\na\n4,5";
+    assert.match((await load(bench, csv, "u")).errors, /line 4:[^]*--pad-short-rows/);
+    assert.equal((await load(bench, "a,b\n1,2,3", "u", "--pad-short-rows")).exit, ExitCode.badData);
+    await load(bench, csv, "u", "--pad-short-rows");
+    assert.equal(await bench.sql("SELECT a, b, quote(c) FROM u"), "1|2|3\na||NULL\n4|5|NULL\n");
   });
 
   test("loads nothing after a bad row, a violated constraint or a lost reply", async (bench) => {
