@@ -9,7 +9,6 @@ import { checkStart } from "../../../../server/backup/archive.ts";
 import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
 import { chunksOf, readEntries } from "../../../../server/backup/archive_entries.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
-import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { planChosenPoint } from "../../../../server/backup/manual_restore.ts";
 import { readBackupContents } from "../../../../server/backup/restore_backup.ts";
