@@ -141,10 +141,36 @@ export interface CertificateFacts extends PeerCertificate {
   readonly startsAtMs: number;
 }
 
+/**
+ * The properties that decide whether a TLS handshake can use a certificate.
+ *
+ * @ignore
+ */
+export interface CertificateProfile extends Pick<PeerCertificate, "hosts" | "isForServers"> {
+  /** True if the extended key usage is absent or includes clientAuth. */
+  readonly isForClients: boolean;
+  /** True if the key usage is absent or includes digitalSignature, which TLS 1.3 requires. */
+  readonly isForSigning: boolean;
+  readonly isAuthority: boolean;
+  /** The key type, with the names of the Web Crypto API. */
+  readonly keyAlgorithm: {
+    readonly name: string;
+    readonly namedCurve?: string | undefined;
+    readonly modulusLength?: number | undefined;
+  };
+  readonly isSignedWithSha1: boolean;
+}
+
 /** Information about the locally configured certificate and its CAs. */
 export interface TlsFacts {
   /** The certificate that this side presents. */
   readonly own: CertificateFacts;
+  /**
+   * What `own` may be used for.
+   *
+   * @ignore
+   */
+  readonly profile?: CertificateProfile;
   /**
    * The earliest expiry of `own` and its intermediate certificates, in milliseconds since the Unix
    * epoch.

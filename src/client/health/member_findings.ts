@@ -46,6 +46,14 @@ export function unreadyFindings(state: ClusterState): HealthFinding[] {
   const { statuses, newestStatus: { witness } } = state;
   return uncountedVoters(state).map((voter) => {
     const { id } = voter;
+    const start = `${formatMemberLabel(voter, state)} cannot cover for a failed voter`;
+    if (waitsForEntries(voter, state)) {
+      const message = `${start}: it has not received all committed entries`;
+      const steps =
+        `wait until node ${id} has caught up; if this persists, check that the network ` +
+        "to it delivers large packets (MTU)";
+      return finding("member_lagging", message, { nodes: [id], actions: [action("wait", steps)] });
+    }
     const [code, why] = id === witness?.id && witness.isFull
       ? ["witness_filling", "its store is full"] as const
       : !hasWritableStorage(voter, state)
@@ -53,10 +61,19 @@ export function unreadyFindings(state: ClusterState): HealthFinding[] {
       : statuses.some(({ applyBehind }) => applyBehind?.includes(id))
       ? ["apply_behind", "its state machine is behind in applying the log"] as const
       : [null, "it is not up to date with the leader"] as const;
-    const message = `${formatMemberLabel(voter, state)} cannot cover for a failed voter: ${why}`;
+    const message = `${start}: ${why}`;
     const actions = code === null ? [waitForLeaderAction(id)] : actionsFor(code, id);
     return finding(code ?? "member_not_following", message, { nodes: [id], actions });
   });
+}
+
+/** Such a member reports that it is behind in applying the log, but has nothing left to apply. */
+function waitsForEntries(member: MemberState, state: ClusterState): boolean {
+  const { id, own } = member;
+  if (own === null || id === state.newestStatus.witness?.id) return false;
+  const hasAppliedAll = own.appliedIndex >= own.lastIndex;
+  return hasAppliedAll && own.lastIndex < state.newestStatus.commitIndex &&
+    hasWritableStorage(member, state);
 }
 
 function waitForLeaderAction(id: NodeId): HealthAction {

@@ -91,7 +91,7 @@ export interface CredentialsOptions {
   /** With a secret: issues the certificate of a server. Default: the holder is an operator. */
   readonly issuer?: ServerIssuer | undefined;
   /** Throws to reject newly loaded certificates. */
-  readonly check?: (facts: TlsFacts) => void;
+  readonly check?: (facts: TlsFacts, tls: TlsOptions) => Promise<void>;
   /** True if the owner reloads periodically. Otherwise that happens while a connection is open. */
   readonly isReloadedByOwner?: boolean;
   /** Logs the connections that are closed because their peer is no longer trusted. */
@@ -230,7 +230,7 @@ export class Credentials {
       if (this.#currentTls !== null && isSameTls(this.#currentTls, tls)) return null;
       try {
         const facts = await this.#examineTls(tls);
-        if (facts !== null) check?.(facts);
+        if (facts !== null) await check?.(facts, tls);
         return { tls, facts };
       } catch (error) {
         // Retry, because a rotation may have replaced only some of the files so far.

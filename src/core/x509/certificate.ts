@@ -116,9 +116,8 @@ export class Certificate {
     return this.#x509.publicKey.algorithm;
   }
 
-  /** For example `SHA-256`. Empty if the signature algorithm has no separate hash. */
-  get signatureHash(): string {
-    return this.#x509.signatureAlgorithm.hash?.name ?? "";
+  get isSignedWithSha1(): boolean {
+    return this.#x509.signatureAlgorithm.hash?.name === "SHA-1";
   }
 
   get keyId(): string | null {

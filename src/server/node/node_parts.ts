@@ -56,6 +56,7 @@ import { PeerProcesses } from "./peers/peer_processes.ts";
 import { PeerService } from "./peers/peer_service.ts";
 import { REQUEST_COPIES } from "./port/large_requests.ts";
 import { AcceptanceWatch } from "./status/acceptance_watch.ts";
+import { HandshakeWatch } from "./status/handshake_watch.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import { MemoryWatch } from "./status/memory_watch.ts";
 import { watchMissingFields } from "./status/missing_fields.ts";
@@ -332,6 +333,7 @@ interface StatusParts {
   readonly usageMeter: UsageMeter;
   readonly catchUp: CatchUp;
   readonly acceptanceWatch: AcceptanceWatch;
+  readonly handshakeWatch: HandshakeWatch;
   readonly witnessWatch: WitnessWatch;
   readonly keptFolders: KeptFolders;
   readonly status: () => RaftStatus;
@@ -346,6 +348,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
   const usageMeter = new UsageMeter(deps, keyValueStore);
   const catchUp = new CatchUp(deps);
   const acceptanceWatch = new AcceptanceWatch(deps);
+  const handshakeWatch = new HandshakeWatch(withOwnSignal(deps));
   // Each source can add messages to the status, in this order. `{}` stands for an absent part.
   const sources: readonly StatusSource[] = [
     deps.forkWatch,
@@ -357,6 +360,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     gate.store.calls ?? {},
     deps.replacement,
     acceptanceWatch,
+    handshakeWatch,
     deps.peers,
     deps.backups,
     deps.leaderRunner ?? {},
@@ -368,7 +372,16 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
   const keptFolders = new KeptFolders();
   const status = (): RaftStatus => nodeStatus({ ...deps, sources, witnessWatch, keptFolders });
   const witnessWatch = new WitnessWatch({ ...deps, status });
-  return { readyWaiters, usageMeter, catchUp, acceptanceWatch, witnessWatch, keptFolders, status };
+  return {
+    readyWaiters,
+    usageMeter,
+    catchUp,
+    acceptanceWatch,
+    handshakeWatch,
+    witnessWatch,
+    keptFolders,
+    status,
+  };
 }
 
 function watchMemory(deps: Deps): StatusSource {

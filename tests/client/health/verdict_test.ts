@@ -63,6 +63,12 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded true 0 member_lagging member_lagging",
     { fields: { 1: { lastIndex: 200_000 } } },
   ],
+  "a follower that has applied all its entries, and receives no more": [
+    "degraded true 0 member_lagging",
+    {
+      fields: { 1: { applyBehind: [3] }, 3: { lastIndex: 90, commitIndex: 90, appliedIndex: 90 } },
+    },
+  ],
   "a leader without a majority": ["no_quorum false 0 no_quorum member_down member_down", {
     down: [2, 3],
   }],

@@ -33,6 +33,8 @@ export interface CertificateSpec {
   readonly isForServers?: boolean;
   /** Whether client authentication is allowed. Default: true. */
   readonly isForClients?: boolean;
+  /** Additional extensions. */
+  readonly extensions?: readonly Extension[];
   /** Validity in days from now. Default: -1 to 365. */
   readonly fromDays?: number;
   readonly toDays?: number;
@@ -138,6 +140,7 @@ export class TestAuthority {
       extensions: [
         new ExtendedKeyUsageExtension(isForClients ? uses : [serverAuth]),
         new SubjectAlternativeNameExtension(names),
+        ...spec.extensions ?? [],
       ],
     });
     const key = PemConverter.encode(

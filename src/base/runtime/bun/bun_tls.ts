@@ -5,6 +5,7 @@
  * @module
  */
 import { joinBytes } from "../../bytes.ts";
+import { asError } from "../../errors.ts";
 import type { ListenOptions, TlsOptions } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, TLS_REQUIRED } from "../shared/tls/opening_stream.ts";
@@ -148,6 +149,16 @@ class PendingSocket implements BunSocketEvents {
 
   #upgradeToTls(first: Uint8Array): void {
     this.#isEncrypted = true;
+    try {
+      this.#activeSocket = this.#startHandshake(first);
+    } catch (error) {
+      // Bun examines the certificate only here. An unusable one must not stop the process.
+      this.#error = asError(error);
+      this.#socket.terminate();
+    }
+  }
+
+  #startHandshake(first: Uint8Array): SecureSocket {
     const { secure, trust } = this.#tlsConfig();
     const [, encrypted] = this.#socket.upgradeTLS({
       data: this,
@@ -164,7 +175,7 @@ class PendingSocket implements BunSocketEvents {
         error: (_, error) => this.#error ??= error,
       },
     });
-    this.#activeSocket = encrypted;
+    return encrypted;
   }
 
   #onHandshake(socket: SecureSocket, certError: Error | null, trust: TrustSettings): void {

@@ -1,6 +1,7 @@
 /**
  * Manages the TLS certificate of a running node. It checks that the certificate belongs to the
- * node, reloads it with the CAs and the revocation list, and reports when it expires.
+ * node, reloads it with the CAs and the revocation list, and reports when it expires. Open
+ * connections would hide a renewed certificate that cannot work, so such a certificate is not loaded.
  *
  * @module
  */
@@ -16,18 +17,23 @@ import { DeniedError, errorMessage } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
-import type { Clock, Runtime, TlsFacts } from "../../../base/runtime/runtime.ts";
+import type { Clock, Runtime, TlsFacts, TlsOptions } from "../../../base/runtime/runtime.ts";
 import {
   formatTimeLeft,
   formatUtcDate,
   isRenewalDue,
   validityProblem,
 } from "../../../core/transport/certificate_expiry.ts";
+import {
+  type CertificateFault,
+  certificateFaults,
+} from "../../../core/transport/certificate_rules.ts";
 import { Credentials, hasSecret, type TlsSource } from "../../../core/transport/credentials.ts";
 import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
 import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
 import { RevocationListError } from "../../../core/transport/revocation_list.ts";
 import { securedNetwork } from "../../../core/transport/secured_network.ts";
+import { trialHandshakeProblem } from "../../../core/transport/trial_handshake.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
@@ -75,9 +81,13 @@ export class NodeCertificate {
       clock,
       network,
       files,
-      check: (facts) => {
+      check: async (facts, tls) => {
         this.#checkSubject(facts);
         this.#checkDates(facts);
+        // The node has issued a certificate from a secret itself.
+        if (this.isFromSecret) return;
+        this.#checkRules(facts);
+        await this.#checkHandshake(runtime, facts, tls);
       },
       issuer: serverIssuer(() => this.#hosts),
       isReloadedByOwner: true,
@@ -323,9 +333,43 @@ export class NodeCertificate {
     });
   }
 
+  /**
+   * A fault is tolerated at startup, and if the certificate in use has it too. A single node, or a
+   * cluster on one runtime, may work with that fault, and must be able to start and to renew.
+   */
+  #checkRules(facts: TlsFacts): void {
+    const known = faultsOf(this.facts).map(({ message }) => message);
+    for (const { message, fix } of faultsOf(facts)) {
+      if (known.includes(message)) continue;
+      if (this.facts !== null) throw this.#unusableCertificateError(message, [fix]);
+      this.#options.logger.warn("Peers and clients may reject this node's certificate", {
+        event: "certificate_invalid",
+        reason: message,
+        fix,
+      });
+    }
+  }
+
+  /** Rejects new credentials that fail a handshake with themselves, if the ones in use pass it. */
+  async #checkHandshake(runtime: Runtime, facts: TlsFacts, tls: TlsOptions): Promise<void> {
+    const [formerTls, formerFacts] = [this.#credentials.current, this.facts];
+    if (formerTls === null || formerFacts === null) return;
+    const problemOf = ({ own }: TlsFacts, one: TlsOptions): Promise<string | null> =>
+      trialHandshakeProblem(runtime, { ...one, revoked: [...this.revokedIds] }, own.hosts[0] ?? "");
+    const problem = await problemOf(facts, tls);
+    // If both fail, the trial proves nothing. For example, the process may not be allowed to listen.
+    if (problem === null || await problemOf(formerFacts, formerTls) !== null) return;
+    const fix = certificateFix(this.#options.nodeId);
+    throw this.#unusableCertificateError(`a trial handshake failed: ${problem}`, [fix]);
+  }
+
   #unusableCertificateError(problem: string, fix: readonly Words[]): DeniedError {
     const { nodeId } = this.#options;
     const node = nodeId === ANY_ID ? "a node without an id" : `node ${nodeId}`;
     return new DeniedError(`Cannot use this certificate for ${node}: ${problem}`, { fix });
   }
+}
+
+function faultsOf(facts: TlsFacts | null): CertificateFault[] {
+  return facts?.profile === undefined ? [] : certificateFaults(facts.profile, "node");
 }

@@ -24,9 +24,16 @@ export interface RawCertificate {
   readonly issuerCertificate?: Partial<RawCertificate>;
 }
 
-/** The extension OIDs 2.5.29.17 and 2.5.29.37, as comma-separated DER bytes. */
+/** The extension OIDs 2.5.29.15, 2.5.29.17 and 2.5.29.37, as comma-separated DER bytes. */
+const KEY_USAGE = "85,29,15";
 const SUBJECT_ALTERNATIVE_NAME = "85,29,17";
 const EXTENDED_KEY_USAGE = "85,29,37";
+
+/** The first bit of the key usage. */
+const DIGITAL_SIGNATURE = 0x80;
+
+/** The OIDs of RSA and ECDSA signatures with SHA-1, as comma-separated DER bytes. */
+const SHA_1_SIGNATURES = ["42,134,72,134,247,13,1,1,5", "42,134,72,206,61,4,1"];
 
 /** The DER tags of the supported types of subject alternative name. */
 const DNS_NAME = 0x82;
@@ -107,6 +114,18 @@ export function keyUsageAllows(side: TlsSide, certificate: Uint8Array): boolean 
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }
 
+/** True if the key usage of a DER certificate is absent or includes digitalSignature. */
+export function keyMaySign(certificate: Uint8Array): boolean {
+  const bits = extensionContent(certificate, KEY_USAGE);
+  // The first byte of a bit string counts its unused bits.
+  return bits === null || ((bits[1] ?? 0) & DIGITAL_SIGNATURE) !== 0;
+}
+
+export function isSignedWithSha1(certificate: Uint8Array): boolean {
+  const [algorithm] = parseDerValues(signedFieldsWithoutVersion(certificate)[1]?.content);
+  return SHA_1_SIGNATURES.includes(algorithm?.content.join() ?? "");
+}
+
 /** Version 1 certificates have no extensions. */
 export function hasExtensions(certificate: Uint8Array): boolean {
   return parseSignedFields(certificate).some(({ tag }) => tag === EXTENSIONS);
@@ -153,13 +172,19 @@ function parseSignedFields(certificate: Uint8Array): readonly DerValue[] {
 
 /** Returns the items of the extension with the OID `id`, or null if it is absent. */
 function readExtension(certificate: Uint8Array, id: string): readonly DerValue[] | null {
+  const content = extensionContent(certificate, id);
+  return content && parseDerValues(content);
+}
+
+/** Returns the content of the extension with the OID `id`, or null if it is absent. */
+function extensionContent(certificate: Uint8Array, id: string): Uint8Array | null {
   const part = parseSignedFields(certificate).find(({ tag }) => tag === EXTENSIONS);
   const [extensions] = parseDerValues(part?.content);
   for (const { content } of parseDerValues(extensions?.content)) {
     // The value is the last field, because an optional `critical` flag may follow the OID.
     const [name, ...rest] = parseDerValues(content);
     if (name?.content.join() === id) {
-      return parseDerValues(parseDerValues(rest.at(-1)?.content)[0]?.content);
+      return parseDerValues(rest.at(-1)?.content)[0]?.content ?? new Uint8Array();
     }
   }
   return null;

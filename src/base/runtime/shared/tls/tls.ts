@@ -20,6 +20,7 @@ import { isIP, type Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import * as tls from "node:tls";
 import { joinAddress, withoutFinalDot } from "../../../address.ts";
+import { asError } from "../../../errors.ts";
 import type {
   ByteStream,
   ConnectOptions,
@@ -186,7 +187,12 @@ export class TlsAcceptor {
     if (socket.destroyed) return;
     const own = { opening, trust: this.#trust, ALPNProtocols: this.#encodeAlpnProtocols() };
     const view: ServerView = Object.assign(Object.create(this.#server), own);
-    view.emit("connection", socket);
+    try {
+      view.emit("connection", socket);
+    } catch (error) {
+      // A runtime may examine the certificate only here. An unusable one must not stop the process.
+      socket.destroy(asError(error));
+    }
   }
 
   /** Returns the ALPN list in the TLS wire format. */

@@ -3,15 +3,21 @@
  *
  * @module
  */
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import {
   type CertificateFacts,
+  type CertificateProfile,
   NetworkError,
   type TlsFacts,
   type TlsOptions,
 } from "../../runtime.ts";
 import { chainValidity, isRoot } from "./chain_validity.ts";
-import { readPeerCertificate } from "./peer_certificate.ts";
+import {
+  isSignedWithSha1,
+  keyMaySign,
+  keyUsageAllows,
+  readPeerCertificate,
+} from "./peer_certificate.ts";
 import { createTrustCheck } from "./peer_trust.ts";
 import type { TrustSettings } from "./tls_reasons.ts";
 
@@ -39,13 +45,42 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     .findLast(({ length }) => length > 0) ?? [];
   const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
   const ends = (issuers.length > 0 ? issuers : authorities).map(extractCertificateFacts);
+  const facts = extractCertificateFacts(own);
   return {
-    own: extractCertificateFacts(own),
+    own: facts,
+    profile: {
+      hosts: facts.hosts,
+      isForServers: facts.isForServers,
+      isForClients: keyUsageAllows("dialer", own.raw),
+      isForSigning: keyMaySign(own.raw),
+      isAuthority: own.ca,
+      keyAlgorithm: keyAlgorithmOf(privateKey),
+      isSignedWithSha1: isSignedWithSha1(own.raw),
+    },
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
     signers: (path?.signers ?? chain.slice(1)).map(extractCertificateFacts),
     trusts: createTrustCheck(authorities.filter(isCaCertificate)),
+  };
+}
+
+/** Maps the names of node:crypto for key types and curves to those of the Web Crypto API. */
+const WEB_NAMES: Readonly<Record<string, string>> = {
+  ec: "ECDSA",
+  ed25519: "Ed25519",
+  prime256v1: "P-256",
+  secp384r1: "P-384",
+  secp521r1: "P-521",
+};
+
+function keyAlgorithmOf(key: KeyObject): CertificateProfile["keyAlgorithm"] {
+  const type = key.asymmetricKeyType ?? "unknown";
+  const { namedCurve, modulusLength } = key.asymmetricKeyDetails ?? {};
+  return {
+    name: WEB_NAMES[type] ?? type,
+    namedCurve: namedCurve && (WEB_NAMES[namedCurve] ?? namedCurve),
+    modulusLength,
   };
 }
 

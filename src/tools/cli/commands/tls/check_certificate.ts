@@ -12,6 +12,7 @@ import {
   formatUtcDate,
   isRenewalDue,
 } from "../../../../core/transport/certificate_expiry.ts";
+import { certificateFaults, describeKey } from "../../../../core/transport/certificate_rules.ts";
 import {
   hostNamedBy,
   hostProblem,
@@ -23,12 +24,6 @@ import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import type { Certificate } from "../../../../core/x509/certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";
-
-/** The runtimes reject shorter RSA keys. */
-const RSA_BITS_MIN = 2048;
-
-/** The key types that all runtimes support, as formatted by {@linkcode describeKey}. */
-const KEY_KINDS = /^(?:RSA with|ECDSA P-|Ed25519$)/;
 
 export interface CheckOptions {
   /** The label of the check results, such as `node.crt`. */
@@ -98,53 +93,16 @@ function checkUsage(
   certificate: Certificate,
   { name, holder, address }: CheckOptions,
 ): CheckResult[] {
-  const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
   const hostFault = address === undefined || isForAnyNode(certificate)
     ? null
     : hostProblem(certificate, address);
-  const kind = describeKey(certificate);
-  const { modulusLength = RSA_BITS_MIN } = certificate.keyAlgorithm;
-  const purposes = isNode ? "serverAuth and clientAuth" : "clientAuth";
-  /** Each rule is: true if violated, the error message, and what a reissued certificate needs. */
-  const rules: readonly (readonly [boolean, string, string])[] = [
-    [
-      isAuthority,
-      "it is a CA certificate, which cannot identify a node or client",
-      "CA:FALSE in its basic constraints",
-    ],
-    [!certificate.isForSigning, "its key is not allowed to sign (key usage)", "digitalSignature"],
-    [isNode && !isForServers, "it is for clients only (extended key usage)", purposes],
-    [
-      !isForClients,
-      `it is for servers only${isNode ? ", but nodes also connect as clients" : ""} ` +
-      "(extended key usage)",
-      purposes,
-    ],
-    [
-      isNode && hosts.length === 0,
-      "it has no host name or IP address (subject alternative name)",
-      "the host names and IP addresses at which the node is reached",
-    ],
-    [
-      hostFault !== null,
-      hostFault ?? "",
-      "that host, or connect through a host that the certificate lists",
-    ],
-    [
-      !KEY_KINDS.test(kind),
-      `its key type is not supported by every runtime: ${kind}`,
-      "ECDSA P-256",
-    ],
-    [
-      modulusLength < RSA_BITS_MIN,
-      `its key is too short: ${kind}`,
-      `a key of at least ${RSA_BITS_MIN} bits`,
-    ],
-    [certificate.signatureHash === "SHA-1", "it has an insecure SHA-1 signature", "SHA-256"],
-  ];
-  return rules.filter(([isBroken]) => isBroken)
-    .map(([, fault, want]) => deniedCheck(name, fault, `reissue the certificate with ${want}`));
+  const checks = certificateFaults(certificate, isNode ? "node" : "client")
+    .map(({ message, fix }) => deniedCheck(name, message, fix));
+  if (hostFault === null) return checks;
+  const fix = "reissue the certificate with that host, or connect through a host that the " +
+    "certificate lists";
+  return [...checks, deniedCheck(name, hostFault, fix)];
 }
 
 /**
@@ -228,9 +186,4 @@ export function checkKey(
     fix: ["use the certificate and key that were created together"],
     exit: ExitCode.badData,
   });
-}
-
-function describeKey({ keyAlgorithm: { name, namedCurve, modulusLength } }: Certificate): string {
-  if (modulusLength !== undefined) return `RSA with ${modulusLength} bits`;
-  return namedCurve === undefined ? name : `${name} ${namedCurve}`;
 }
