@@ -155,6 +155,30 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   /**
+   * For a watch with `initial`, returns the revision at which it starts if it has no initial keys.
+   * Otherwise returns null.
+   *
+   * @ignore
+   */
+  async revisionIfEmpty(): Promise<Index | null> {
+    const { entries, revision } = await this.#readFirstPage();
+    return entries.length === 0 && !this.#isClosed ? revision : null;
+  }
+
+  /**
+   * True if the change that was just delivered is the last of its revision, or the last `initial`
+   * key. Waits if the rest of a large revision is still in transit.
+   *
+   * @ignore
+   */
+  async isLastOfRevision({ revision }: KvChange): Promise<boolean> {
+    const isUndecided = (): boolean =>
+      this.#bufferedChanges.length === 0 && (this.#receivedRevision ?? revision) < revision;
+    while (isUndecided() && !this.#isClosed && this.#failure === null) await this.#awaitUpdate();
+    return !this.#isClosed && this.revision >= revision;
+  }
+
+  /**
    * Makes the watch close after it has delivered the changes up to `revision`. That revision must
    * exist before the watch starts.
    *
@@ -315,7 +339,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     // A progress notification does not wake the application, because all watches receive it at
     // once.
     const isUpdate = changes.length > 0 || !this.#wasEstablished ||
-      revision >= this.#stopAtRevision;
+      revision >= this.#stopAtRevision || this.#changesInPartialRevision > 0;
     this.#wasEstablished = true;
     this.#isDisconnected = false;
     for (const change of changes) {

@@ -19,6 +19,8 @@ export interface HeldResource {
   /** The name of the resource for messages, such as `lock "backup"`. */
   readonly resourceLabel: string;
   readonly lease: KeptLease;
+  /** How the user sets a longer TTL. Default: the flag `--ttl`. */
+  readonly longerTtlHint?: string;
 }
 
 /** The external command given after `--`. */
@@ -29,7 +31,8 @@ function isLeaseGone({ lost }: KeptLease): boolean {
   return lost.aborted && lost.reason instanceof LeaseNotFoundError;
 }
 
-function leaseLostError({ resourceLabel, lease }: HeldResource, exit: ExitCode): CommandFailure {
+function leaseLostError(held: HeldResource, exit: ExitCode): CommandFailure {
+  const { resourceLabel, lease, longerTtlHint = "--ttl 30s" } = held;
   const reason = lease.lost.reason as Error | undefined;
   return new CommandFailure(`${resourceLabel} was lost`, {
     exit,
@@ -38,11 +41,10 @@ function leaseLostError({ resourceLabel, lease }: HeldResource, exit: ExitCode):
         ? "its lease was revoked, or expired while this machine was paused"
         : reason?.message ?? "its lease was not renewed in time",
     ],
-    fix: isLeaseGone(lease)
-      ? []
-      : reason instanceof DeniedError
-      ? denialAdviceFor(reason)
-      : ["check for unreachable nodes: raft status", "to tolerate longer outages: --ttl 30s"],
+    fix: isLeaseGone(lease) ? [] : reason instanceof DeniedError ? denialAdviceFor(reason) : [
+      "check for unreachable nodes: raft status",
+      `to tolerate longer outages: ${longerTtlHint}`,
+    ],
     isRetryable: true,
     cause: reason,
   });

@@ -67,7 +67,8 @@ export const leaseKeep = declareCommand({
   description: "Resets the remaining time of the lease to its full TTL. An expired lease cannot " +
     "be renewed (exit code 3).\n\nWith -- CMD, the lease is renewed repeatedly while CMD runs, " +
     "and the exit code is that of CMD. If renewals fail for too long, CMD is stopped before the " +
-    "lease can expire (exit code 123).",
+    "lease can expire (exit code 123). A service that must keep running during a cluster outage " +
+    "should instead be registered by a separate loop, which renews the lease without -- CMD.",
   examples: {
     "raft lease keep 42": "renew once; repeat before the lease expires",
     "raft lease keep 42 -- ./worker": "run ./worker, and keep lease 42 alive until it exits",
@@ -82,7 +83,10 @@ export const leaseKeep = declareCommand({
     if (command !== undefined) {
       const runtime = await context.runtime();
       const lease = await keepLease(keyValue, { leaseId: id, runtime }).catch(explainLeaseError);
-      const held = { resourceLabel: `lease ${id}`, lease };
+      const longerTtlHint = commandHint(context, [
+        `lease grant ${formatDuration(4 * lease.ttlMs)}`,
+      ]);
+      const held = { resourceLabel: `lease ${id}`, lease, longerTtlHint };
       return await runWithLease(context, held, { command, environment: {} });
     }
     const send = writeOptions(context, options.requestId);

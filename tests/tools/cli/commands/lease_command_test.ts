@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
+import { LineWorld } from "../line_world.ts";
 import { runLine } from "../run_line.ts";
 
 describe("raft lease", () => {
@@ -65,5 +66,19 @@ describe("raft lease", () => {
     assert.equal(both.exit, 2);
     assert.match(both.errors, /--ttl and --lease/);
     assert.equal((await runLine("put a b --ttl 0s")).exit, 2);
+  });
+});
+
+describe("raft lease keep -- CMD", () => {
+  it("advises a longer lease, and no flag, after an outage", async () => {
+    const world = await LineWorld.withLeader(1, { nodeCount: 1 });
+    const { id } = await world.document("lease grant 3s");
+    const keeper = world.start(`lease keep ${id} -- work`);
+    await world.until(() => world.programs.length === 1, { what: "the command" });
+    world.cutOff(keeper);
+    const { exit, errors } = await world.outcome(keeper);
+    assert.equal(exit, 123);
+    assert.match(errors, /raft lease grant 12s/);
+    assert.doesNotMatch(errors, /--ttl/);
   });
 });

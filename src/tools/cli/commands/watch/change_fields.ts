@@ -5,6 +5,7 @@
  * @module
  */
 import { toText } from "../../../../base/runtime/escaped_text.ts";
+import type { Index } from "../../../../base/types.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, valueFields } from "../../bytes_text.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
@@ -34,10 +35,26 @@ export function changeLine({ op, key, value, revision, previous }: KvChange): st
   return `${revision}  ${OP_NAMES[op].padEnd(6)}  ${printable(key)}${now}${was}`;
 }
 
-export function childInputForChange(change: KvChange, withPrevious: boolean): {
+/** The variables and the standard input of one run of the command. */
+export interface ChildInput {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly input: Uint8Array;
-} {
+}
+
+/** Returns the input of the initial run for a range that has no keys at `revision`. */
+export function childInputForEmptyRange(revision: Index): ChildInput {
+  return {
+    environment: {
+      RAFT_WATCH_KEY: "",
+      RAFT_WATCH_VALUE: "",
+      RAFT_WATCH_OP: "empty",
+      RAFT_WATCH_REVISION: String(revision),
+    },
+    input: new TextEncoder().encode(formatJson({ op: "empty", revision }, false)),
+  };
+}
+
+export function childInputForChange(change: KvChange, withPrevious: boolean): ChildInput {
   const { op, key, value, revision } = change;
   return {
     environment: {

@@ -1,5 +1,6 @@
 /** The handlers that output the changes that `raft watch` receives. */
 import type { Clock } from "../../../../base/runtime/runtime.ts";
+import type { Index } from "../../../../base/types.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import type { ItemPrinter } from "../../format/item_printer.ts";
@@ -12,6 +13,8 @@ export interface ChangeHandler {
   readonly isOver: boolean;
   /** Resolves when the handler is ready for the next change. */
   handle(change: KvChange): Promise<void>;
+  /** Called for a prefix or range that has no `--initial` keys, in the modes that run per state. */
+  handleEmptyRange?(revision: Index): void;
   /** Called if the watch ends early. Stops a child process that would run until the next change. */
   abort?(): void;
   /** Called after the last change. Resolves after all pending work has finished. */

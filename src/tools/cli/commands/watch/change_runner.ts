@@ -5,19 +5,22 @@
  * @module
  */
 import type { HostProcess, ProcessGroup } from "../../../../base/runtime/process.ts";
-import type { Clock } from "../../../../base/runtime/runtime.ts";
+import type { Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import type { Index } from "../../../../base/types.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { startChild } from "../../child/child.ts";
 import type { CommandResult } from "../../command.ts";
-import { childInputForChange } from "./change_fields.ts";
+import { type ChildInput, childInputForChange, childInputForEmptyRange } from "./change_fields.ts";
 import type { ChangeHandler } from "./change_printer.ts";
 
 /**
  * The ways to handle changes that arrive while the command is running:
  *
  * - `queue`: run the command once for each change, in order.
- * - `latest`: wait for the command to exit, then run it for the newest change only.
- * - `restart`: terminate the command, then run it for the newest change.
+ * - `latest`: wait for the command to exit, then run it for the newest change only. A failed run
+ *   is repeated until it succeeds or a newer change replaces it.
+ * - `restart`: terminate the command, then run it for the newest change. If the command fails on
+ *   its own, the watch ends, so that its supervisor notices.
  */
 export const EXEC_MODES = ["queue", "latest", "restart"] as const;
 
@@ -25,6 +28,10 @@ export type ExecMode = (typeof EXEC_MODES)[number];
 
 /** The time between SIGTERM and SIGKILL. */
 const STOP_MS = 10_000;
+
+/** The delay before a failed run is repeated. It doubles after each failure. */
+const RETRY_MS_FIRST = 1_000;
+const RETRY_MS_MAX = 30_000;
 
 /**
  * True if the exit code means that the command is not executable (126) or was not found (127). A
@@ -42,13 +49,19 @@ export interface ChangeRunnerOptions {
   readonly variables: Readonly<Record<string, string>>;
   readonly mode: ExecMode;
   readonly withPrevious: boolean;
-  /** Called after each run, unless the runner stopped that run. */
-  readonly ended: (exit: number) => void;
+  /** Called after a failed run, if the watch continues. `retryMs` is null if no retry follows. */
+  readonly onFailure: (exit: number, retryMs: number | null) => void;
+  /** Called when `isOver` becomes true. */
+  readonly onOver: (exit: number) => void;
 }
 
 export class ChangeRunner implements ChangeHandler {
   readonly #options: ChangeRunnerOptions;
-  #pendingChange: KvChange | null = null;
+  #pendingRun: ChildInput | null = null;
+  #retryTimer: TimerHandle | null = null;
+  #retryMs = RETRY_MS_FIRST;
+  /** True after the watch has ended. A failed run is then not repeated. */
+  #isEnding = false;
   #child: ProcessGroup | null = null;
   /** True if the child is being stopped on purpose. Its exit code is then not reported. */
   #isStopping = false;
@@ -61,32 +74,39 @@ export class ChangeRunner implements ChangeHandler {
   }
 
   get isOver(): boolean {
-    return isUnrunnable(this.#lastExitCode);
+    const exit = this.#lastExitCode;
+    return this.#options.mode === "restart" ? exit !== 0 : isUnrunnable(exit);
   }
 
   async handle(change: KvChange): Promise<void> {
-    const { mode } = this.#options;
-    this.#pendingChange = change;
-    if (mode === "restart") this.#stopChild();
-    this.#runLoopPromise ??= this.#runPendingChanges();
+    const { mode, withPrevious } = this.#options;
+    this.#retryMs = RETRY_MS_FIRST;
+    this.#requestRun(childInputForChange(change, withPrevious));
     if (mode === "queue") await this.#runLoopPromise;
+  }
+
+  handleEmptyRange(revision: Index): void {
+    this.#requestRun(childInputForEmptyRange(revision));
   }
 
   /** In `restart` mode, only the next change would otherwise terminate the command. */
   abort(): void {
     if (this.#options.mode !== "restart") return;
-    this.#pendingChange = null;
+    this.#pendingRun = null;
     this.#stopChild();
   }
 
   async end(): Promise<CommandResult> {
+    this.#isEnding = true;
+    this.#cancelRetry();
     await this.#runLoopPromise;
     return { document: { exit: this.#lastExitCode }, exit: this.#lastExitCode, isPrinted: true };
   }
 
   /** Does not signal the command, because this process's signals are already forwarded to it. */
   stop(): void {
-    this.#pendingChange = null;
+    this.#pendingRun = null;
+    this.#cancelRetry();
     this.#isStopping = true;
   }
 
@@ -94,26 +114,43 @@ export class ChangeRunner implements ChangeHandler {
     this.#child?.signal("SIGKILL");
   }
 
-  async #runPendingChanges(): Promise<void> {
-    const { host, command, variables, withPrevious, ended } = this.#options;
-    for (
-      let change = this.#pendingChange;
-      change !== null && !this.isOver;
-      change = this.#pendingChange
-    ) {
-      this.#pendingChange = null;
-      const { environment, input } = childInputForChange(change, withPrevious);
-      this.#child = startChild(host, {
-        command,
-        environment: { ...variables, ...environment },
-        input,
-      });
+  #requestRun(run: ChildInput): void {
+    if (this.isOver) return;
+    this.#cancelRetry();
+    this.#pendingRun = run;
+    if (this.#options.mode === "restart") this.#stopChild();
+    this.#runLoopPromise ??= this.#runPending();
+  }
+
+  async #runPending(): Promise<void> {
+    const { host, command, variables } = this.#options;
+    for (let run = this.#pendingRun; run !== null && !this.isOver; run = this.#pendingRun) {
+      this.#pendingRun = null;
+      const environment = { ...variables, ...run.environment };
+      this.#child = startChild(host, { command, environment, input: run.input });
       const exit = await this.#child.ended;
       this.#child = null;
-      if (!this.#isStopping) ended(this.#lastExitCode = exit);
+      if (!this.#isStopping) this.#onExit(run, exit);
       this.#isStopping = false;
     }
     this.#runLoopPromise = null;
+  }
+
+  #onExit(run: ChildInput, exit: number): void {
+    const { clock, mode, onFailure, onOver } = this.#options;
+    this.#lastExitCode = exit;
+    if (exit === 0) return;
+    if (this.isOver) return onOver(exit);
+    const isRetried = mode === "latest" && this.#pendingRun === null && !this.#isEnding;
+    if (!isRetried) return onFailure(exit, null);
+    onFailure(exit, this.#retryMs);
+    this.#retryTimer = clock.setTimer(() => this.#requestRun(run), this.#retryMs);
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
+  }
+
+  #cancelRetry(): void {
+    if (this.#retryTimer !== null) this.#options.clock.clearTimer(this.#retryTimer);
+    this.#retryTimer = null;
   }
 
   #stopChild(): void {

@@ -121,24 +121,38 @@ async function isGoalAlreadyReached(
  */
 type WatchEndReason = "met" | "unwanted" | "ended";
 
+interface ChangeHandling {
+  readonly flags: WatchFlags;
+  readonly goal: UntilCondition | null;
+  readonly handler: ChangeHandler;
+  /** False if a single key is watched. */
+  readonly isRange: boolean;
+}
+
 async function handleChanges(
   watch: KeyValueWatch,
-  { count, goal, handler }: {
-    readonly count: number | undefined;
-    readonly goal: UntilCondition | null;
-    readonly handler: ChangeHandler;
-  },
+  { flags: { count = Infinity, execMode = "queue", initial }, goal, handler, isRange }:
+    ChangeHandling,
 ): Promise<WatchEndReason> {
+  // In these modes, the command reacts to a new state, and not to each key of it.
+  const isPerState = execMode !== "queue";
   let taken = 0;
   let isMet = false;
+  const emptyAt = isPerState && initial && isRange ? await watch.revisionIfEmpty() : null;
+  if (emptyAt !== null) {
+    handler.handleEmptyRange?.(emptyAt);
+    taken += 1;
+    if (taken >= count) return "met";
+  }
   for await (const change of watch) {
-    await handler.handle(change);
-    if (handler.isOver) return "unwanted";
     taken += 1;
     isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
       isSameBytes(change.value, goal.value);
+    if (isPerState && !await watch.isLastOfRevision(change)) continue;
+    await handler.handle(change);
+    if (handler.isOver) return "unwanted";
     // The revision is 0 during the `--initial` values, which must all be delivered.
-    if ((isMet && watch.revision > 0) || taken === count) return "met";
+    if ((isMet && watch.revision > 0) || taken >= count) return "met";
   }
   return handler.isOver ? "unwanted" : "ended";
 }
@@ -215,19 +229,34 @@ function explainCompacted(error: unknown): never {
 
 async function createChangeHandler(
   context: CommandContext,
-  { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
+  { command, flags: { previous: withPrevious, execMode: mode = "queue" }, closeWatch }: {
     readonly command: readonly string[] | undefined;
     readonly flags: WatchFlags;
+    readonly closeWatch: () => void;
   },
 ): Promise<ChangeHandler> {
   const { host, isInShell, isJson } = context;
   const { clock } = await context.runtime();
   if (command !== undefined) {
-    const ended = (exit: number): void => {
-      if (exit !== 0 && !isUnrunnable(exit)) context.warn(`${command[0]} exited with code ${exit}`);
+    const onFailure = (exit: number, retryMs: number | null): void => {
+      const retry = retryMs === null ? "" : `; retrying in ${formatDuration(retryMs)}`;
+      context.warn(`${command[0]} exited with code ${exit}${retry}`);
+    };
+    const onOver = (exit: number): void => {
+      if (!isUnrunnable(exit)) context.warn(`${command[0]} exited with code ${exit}; stopping`);
+      closeWatch();
     };
     const variables = inheritedVariables(context);
-    return new ChangeRunner({ host, clock, command, variables, mode, withPrevious, ended });
+    return new ChangeRunner({
+      host,
+      clock,
+      command,
+      variables,
+      mode,
+      withPrevious,
+      onFailure,
+      onOver,
+    });
   }
   // If `raft shell` reads its commands from a script, it prints one JSON document per command.
   const isCollected = isInShell && isJson && !host.standardInput.isTerminal;
@@ -283,6 +312,11 @@ export const watch = declareCommand({
     "handles changes that arrive while the command runs: queue runs it once per change, latest " +
     "runs it once for the last change, and restart sends SIGTERM and starts it again. The exit " +
     "code is that of the last run.\n\n" +
+    "With latest and restart, one transaction causes one run, which gets the last of its " +
+    "changes. --initial causes one run for all keys. If a prefix or range has no keys, that run " +
+    "has the operation empty and counts as one change. With latest, a failed run is repeated " +
+    "after 1s, and then with a backoff of up to 30s, until it succeeds, a newer change replaces " +
+    "it, or the watch ends. With restart, the watch exits if the command fails.\n\n" +
     "--from replays the history from an earlier revision, and exits with code 3 if that " +
     "revision has been compacted. --timeout ends the watch, with exit code 4 if --count or " +
     "--until was not reached.",
@@ -309,9 +343,11 @@ export const watch = declareCommand({
     checkProgram(context, command, flags);
     const { keyValue } = await context.cluster();
     const { clock } = await context.runtime();
-    const handler = await createChangeHandler(context, { command, flags });
+    const closeWatch = (): void => watch.close();
+    const handler = await createChangeHandler(context, { command, flags, closeWatch });
     const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
-    if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
+    const isRange = key === undefined || flags.end !== undefined;
+    if (!isRange) void hintAtPrefix(context, key);
     let stopExit = 0;
     const stop = (signal: SignalName): void => {
       stopExit = signalExitCode(signal);
@@ -328,7 +364,7 @@ export const watch = declareCommand({
       const mayHold = goal !== null && !flags.initial;
       const ending = mayHold && await isGoalAlreadyReached(context, { keyValue, watch, goal })
         ? "met"
-        : await handleChanges(watch, { count: flags.count, goal, handler });
+        : await handleChanges(watch, { flags, goal, handler, isRange });
       if (ending === "ended") handler.abort?.();
       const result = await handler.end();
       if (stopExit !== 0) return { ...result, exit: stopExit };

@@ -40,7 +40,7 @@ const runPendingWork = () => new Promise<void>((resolve) => clock.setTimer(resol
 async function run(mode: ExecMode) {
   const host = new ManualHost();
   const exits: number[] = [];
-  const ended = (exit: number): void => void exits.push(exit);
+  const onFailure = (exit: number): void => void exits.push(exit);
   const command = ["program"];
   const runner = new ChangeRunner({
     host,
@@ -49,7 +49,8 @@ async function run(mode: ExecMode) {
     variables: {},
     mode,
     withPrevious: false,
-    ended,
+    onFailure,
+    onOver: () => {},
   });
   const given = (async () => {
     for (const line of ["1 put a x", "2 put b x", "3 delete c"]) {
@@ -83,7 +84,7 @@ describe("ChangeRunner", () => {
     await given;
     assert.deepEqual(host.keys, ["a", "b", "c"]);
     assert.equal((await runner.end()).exit, 7);
-    assert.deepEqual(exits, [1, 0, 7]);
+    assert.deepEqual(exits, [1, 7]);
   });
 
   it("skips superseded changes in latest mode", async () => {
