@@ -67,7 +67,14 @@ export const storeMutations: readonly Mutation[] = [
     name: "lock_without_waiting",
     fault: "a client that should wait for a lock acquires it immediately",
     file: "src/client/recipes/lock.ts",
-    find: "if (!ahead) return lease",
-    replace: "if (!ahead || isBlocking) return lease",
+    find: "if (blockers.length === 0) return lease",
+    replace: "if (blockers.length === 0 || isBlocking) return lease",
+  },
+  {
+    name: "semaphore_ignores_other_limits",
+    fault: "a contender applies only its own limit, and not those of the holders",
+    file: "src/client/recipes/lock.ts",
+    find: "smallestLimit = Math.min(smallestLimit, limit);",
+    replace: "smallestLimit = limit;",
   },
 ];

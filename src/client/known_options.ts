@@ -221,6 +221,6 @@ export const OPTIONS = {
   order: defineCallOptions("a sort order", ["by", "descending"]),
 
   keepLease: defineCallOptions("keepLease", LEASE, ["leaseId"]),
-  lock: defineCallOptions("a lock", LEASE, ["value"]),
+  lock: defineCallOptions("a lock", LEASE, ["value", "limit"]),
   runOnce: defineCallOptions("runOnce", LEASE, ["value", "withinMs", "retries"]),
 } as const satisfies Record<string, KnownOptions>;

@@ -57,9 +57,9 @@ export async function campaign(
   store: LockStore,
   name: string,
   value: BytesOrText,
-  options: Omit<LockOptions, "value"> = {},
+  options: Omit<LockOptions, "value" | "limit"> = {},
 ): Promise<Leadership> {
-  const lock = await acquireLock(store, name, { ...options, value });
+  const lock = await acquireLock(store, name, { ...options, value, limit: 1 });
   return new Leadership(store, name, lock, lock.lease);
 }
 

@@ -9,12 +9,19 @@
  * lock. The key format must therefore not change. A client that wrote different keys, or overlooked
  * some of these keys, could acquire a lock that is already held.
  *
+ * A semaphore is a lock with a limit above 1. Its contender also creates the key `NAME/LEASE/limit`
+ * in the same transaction. An entry without that key has the limit 1. The first N entries hold the
+ * lock if each of them has a limit of at least N. Entries only leave the queue or join at its end,
+ * so a holder stays a holder. A client that knows nothing of limits waits until it is first, which
+ * is the same rule for the limit 1.
+ *
  * @module
  */
-import { AbortedError, RevisionCompactedError } from "../../base/errors.ts";
+import { checkNumber } from "../../base/checks.ts";
+import { AbortedError, InvalidRequestError, RevisionCompactedError } from "../../base/errors.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
-import type { KvEntry } from "../../core/wire/messages/kv_messages.ts";
+import type { KvEntry, KvItem } from "../../core/wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, warnAboutOptions, warnOnce } from "../known_options.ts";
@@ -35,6 +42,11 @@ export interface LockOptions {
   readonly ttlMs?: number;
   /** A value that other clients can read to identify this holder or waiter. Default: empty. */
   readonly value?: BytesOrText;
+  /**
+   * The maximum number of holders, which makes the lock a semaphore. If the contenders have
+   * different limits, the smallest limit among the holders applies. Default: 1.
+   */
+  readonly limit?: number;
   /** Cancels waiting for the lock. */
   readonly signal?: AbortSignal;
   /**
@@ -52,7 +64,7 @@ export interface BreakOptions extends RequestOptions {
   readonly graceMs: number;
 }
 
-/** An entry in the queue of a lock: the holder or a waiter. */
+/** An entry in the queue of a lock: a holder or a waiter. */
 export interface LockPlace {
   /** The key of this entry, which starts with the lock's name and a slash. */
   readonly key: string;
@@ -62,7 +74,14 @@ export interface LockPlace {
   readonly token: Index;
   /** The `value` that the holder or waiter passed in its options. */
   readonly value: Bytes;
+  /** The maximum number of holders while this entry is one of them. */
+  readonly limit: number;
 }
+
+/** A semaphore's contender appends this to its key, to store its limit. */
+export const LIMIT_SUFFIX = "/limit";
+
+const QUEUE_PAGE_KEYS_MAX = 1_000;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -92,13 +111,48 @@ export function queueKey(name: string, leaseId: Index): string {
   return `${name}/${leaseId.toString(16)}`.toWellFormed();
 }
 
+/**
+ * Returns the limit of a queue entry, given the item of its limit key. Anything but a limit that
+ * was created with the entry counts as 1, which admits no other holder.
+ *
+ * @ignore
+ */
+export function limitOfEntry(token: Index, item: KvItem | null | undefined): number {
+  if (item?.createRevision !== token) return 1;
+  const limit = Number(decoder.decode(item.value));
+  return Number.isSafeInteger(limit) && limit > 1 ? limit : 1;
+}
+
+/**
+ * Returns how many of the first entries of a queue hold the lock.
+ *
+ * @ignore
+ */
+export function countHolders(queue: readonly Pick<LockPlace, "limit">[]): number {
+  let smallestLimit = Infinity;
+  for (const [aheadCount, { limit }] of queue.entries()) {
+    smallestLimit = Math.min(smallestLimit, limit);
+    if (aheadCount >= smallestLimit) return aheadCount;
+  }
+  return queue.length;
+}
+
+/**
+ * True if a contender with this limit holds the lock, given all entries before it.
+ *
+ * @ignore
+ */
+export function isAdmitted(ahead: readonly LockPlace[], limit: number): boolean {
+  return countHolders([...ahead, { limit }]) > ahead.length;
+}
+
 /** Returns null if the key is not a queue entry. */
 async function parseQueueEntry(
   store: LockStore,
   name: string,
   entry: KvEntry,
   options: QueryOptions,
-): Promise<LockPlace | null> {
+): Promise<Omit<LockPlace, "limit"> | null> {
   const { value, createRevision, leaseId } = entry;
   const key = decoder.decode(entry.key);
   // The prefix may also contain unrelated keys, or nested locks such as `a/b` under `a`.
@@ -127,7 +181,7 @@ async function lookUpEtcdLeaseId(
 }
 
 /**
- * True if the key is a queue entry of any lock or election, or a request to break a lock.
+ * True if the key is a queue entry of any lock or election, its limit, or a request to break it.
  *
  * @ignore
  */
@@ -137,7 +191,7 @@ export async function isLockQueueKey(
   options: QueryOptions,
 ): Promise<boolean> {
   const parts = decoder.decode(key).split("/");
-  if (`/${parts.at(-1)}` === BREAK_SUFFIX) parts.pop();
+  if ([BREAK_SUFFIX, LIMIT_SUFFIX].includes(`/${parts.at(-1)}`)) parts.pop();
   const text = parts.at(-1)!;
   if (leaseId === 0 || parts.length < 2) return false;
   // The etcd client for Node.js uses `election/NAME/ID` with a decimal id for elections.
@@ -146,6 +200,24 @@ export async function isLockQueueKey(
     text === id?.toString(16) || (mayBeDecimal && text === id?.toString());
   return matchesId(leaseId) ||
     matchesId(await lookUpEtcdLeaseId(store, { text, leaseId }, options));
+}
+
+/**
+ * Reads a limit key. The key of an entry can be so long that no limit key can exist for it.
+ *
+ * @ignore
+ */
+export async function readLimitKey(
+  store: LockStore,
+  key: BytesOrText,
+  options: QueryOptions,
+): Promise<KvItem | null> {
+  try {
+    return await store.getItem(key, options);
+  } catch (error) {
+    if (error instanceof InvalidRequestError) return null;
+    throw error;
+  }
 }
 
 /** Yields the queue entries of a lock from newest to oldest, starting at `token`. */
@@ -160,37 +232,55 @@ async function* listQueueNewestFirst(
   for (;;) {
     const { results } = await store.transaction({ then: [{ ...step, ...bound }] }, options);
     const { items, more } = results[0]!;
-    for (const item of items) {
-      const place = await parseQueueEntry(store, name, item, options);
-      if (place !== null) yield place;
-    }
     const last = items.at(-1);
+    const itemsByKey = new Map(items.map((item) => [decoder.decode(item.key), item]));
+    for (const item of items) {
+      const entry = await parseQueueEntry(store, name, item, options);
+      if (entry === null) continue;
+      const limitKey = entry.key + LIMIT_SUFFIX;
+      // The limit key sorts directly after its entry, so the page can end between the two.
+      const limitItem = more && item === last
+        ? await readLimitKey(store, limitKey, options)
+        : itemsByKey.get(limitKey);
+      yield { ...entry, limit: limitOfEntry(entry.token, limitItem) };
+    }
     if (!more || last === undefined) return;
     bound = { createRevisionMax: last.createRevision - 1 };
   }
 }
 
 /**
- * Reads the entry with this key and token, and its predecessor. An entry without a predecessor
- * holds the lock.
+ * Reads the entry with this key and token, and the entries that it waits for.
  *
- * @returns Null if the entry no longer exists.
+ * @returns Null if the entry no longer exists. `blockers` is empty if the entry holds the lock.
+ *   Otherwise the entry cannot hold the lock before one of the `blockers` is deleted.
  *
  * @ignore
  */
 export async function queuePosition(
   store: LockStore,
   name: string,
-  { key, ...options }: QueryOptions & Pick<LockPlace, "key" | "token">,
-): Promise<{ readonly own: LockPlace; readonly ahead: LockPlace | null } | null> {
-  // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
-  const queue = listQueueNewestFirst(store, name, { ...options, limit: 3 });
+  { key, limit = 1, ...options }:
+    & QueryOptions
+    & Pick<LockPlace, "key" | "token">
+    & Pick<LockOptions, "limit">,
+): Promise<{ readonly own: LockPlace; readonly blockers: readonly LockPlace[] } | null> {
+  // One page is usually enough: this entry and `limit` predecessors, each with its limit key.
+  const pageSize = Math.min(2 * (limit + 1), QUEUE_PAGE_KEYS_MAX);
+  const queue = listQueueNewestFirst(store, name, { ...options, limit: pageSize });
   const { value: own } = await queue.next();
-  return own?.key === key ? { own, ahead: (await queue.next()).value ?? null } : null;
+  if (own?.key !== key) return null;
+  const ahead: LockPlace[] = [];
+  for await (const place of queue) {
+    ahead.unshift(place);
+    if (ahead.length === own.limit) break;
+  }
+  return { own, blockers: isAdmitted(ahead, own.limit) ? [] : ahead };
 }
 
 /**
- * Returns the queue of a lock: the holder first, followed by the waiters in order.
+ * Returns the queue of a lock: the holder first, followed by the waiters in order. A semaphore can
+ * have several holders, which `isHolder` marks.
  *
  * @example
  * ```ts
@@ -204,11 +294,12 @@ export async function lockPlaces(
   store: LockStore,
   name: string,
   options: QueryOptions = {},
-): Promise<LockPlace[]> {
+): Promise<(LockPlace & { readonly isHolder: boolean })[]> {
   checkLockName(name);
   const places: LockPlace[] = [];
   for await (const place of listQueueNewestFirst(store, name, options)) places.push(place);
-  return places.reverse();
+  const holderCount = countHolders(places.reverse());
+  return places.map((place, position) => ({ ...place, isHolder: position < holderCount }));
 }
 
 /** A lock that this process holds. Returned by {@linkcode acquireLock} and {@linkcode tryLock}. */
@@ -221,13 +312,15 @@ export class HeldLock implements LockPlace {
   readonly token: Index;
   /** The value that other clients can read to identify the holder. */
   readonly value: Bytes;
+  /** The maximum number of holders while this process is one of them. */
+  readonly limit: number;
   /** The lock's lease, which is renewed in the background. */
   readonly lease: KeptLease;
   /** The store that contains the lock's key. */
   protected readonly store: LockStore;
 
   /**
-   * Wraps the first entry of the queue.
+   * Wraps an entry of the queue that holds the lock.
    *
    * @ignore
    */
@@ -238,6 +331,7 @@ export class HeldLock implements LockPlace {
     this.key = place.key;
     this.token = place.token;
     this.value = place.value;
+    this.limit = place.limit;
   }
 
   /** The id of {@linkcode HeldLock.lease}. */
@@ -307,6 +401,32 @@ async function waitForKeyDeletion(
   }
 }
 
+/** Waits until one of the entries is deleted. May return earlier. Never times out. */
+async function waitForAnyDeletion(
+  store: LockStore,
+  name: string,
+  { entries, signal }: { readonly entries: readonly LockPlace[]; readonly signal: AbortSignal },
+): Promise<void> {
+  // A watch of one key is not woken by the rest of the queue.
+  if (entries.length === 1) return await waitForKeyDeletion(store, entries[0]!.key, signal);
+  const options = { signal, timeoutMs: Infinity };
+  const keys = new Set(entries.map(({ key }) => key));
+  try {
+    await using watch = store.watchPrefix(`${name}/`, options);
+    await watch.ready();
+    // An entry may have been deleted before the watch started.
+    const queue = listQueueNewestFirst(store, name, { ...options, token: entries.at(-1)!.token });
+    for (const { token } of entries.toReversed()) {
+      if ((await queue.next()).value?.token !== token) return;
+    }
+    for await (const { op, key } of watch) {
+      if (op !== "put" && keys.has(decoder.decode(key))) return;
+    }
+  } catch (error) {
+    if (!(error instanceof RevisionCompactedError)) throw error;
+  }
+}
+
 interface LockRequest extends LockOptions {
   readonly name: string;
   readonly isBlocking: boolean;
@@ -314,8 +434,35 @@ interface LockRequest extends LockOptions {
   timeout: { readonly timeoutMs?: number };
 }
 
+/** Creates the queue entry of a lease unless it exists, and returns its token. */
+async function joinQueue(
+  store: LockStore,
+  lease: KeptLease,
+  { name, value = "", limit = 1, signal, timeout }: LockRequest,
+): Promise<Index> {
+  const key = queueKey(name, lease.id);
+  const lifetime = { type: "lease", leaseId: lease.id } as const;
+  const send = { signal, ...timeout, ...lease.pin };
+  if (limit === 1) {
+    const put = store.put(key, value, { condition: { type: "absent" }, lifetime, ...send });
+    return await put.then(({ revision }) => revision, (error) => {
+      if (!(error instanceof ConditionFailedError)) throw error;
+      return error.current!.createRevision;
+    });
+  }
+  const joined = await store.transaction({
+    compare: [{ key, exists: false }],
+    then: [
+      { put: key, value, lifetime },
+      { put: key + LIMIT_SUFFIX, value: String(limit), lifetime },
+    ],
+    else: [{ get: key }],
+  }, send);
+  return joined.succeeded ? joined.revision : joined.results[0]!.createRevision;
+}
+
 /**
- * Joins the lock's queue and waits until the caller's entry is first.
+ * Joins the lock's queue and waits until the caller's entry holds the lock.
  *
  * @returns Null if the lock is held and the caller does not wait. "late" if the lease must be
  * renewed first, or its entry no longer exists.
@@ -325,29 +472,24 @@ async function waitInLockQueue(
   lease: KeptLease,
   request: LockRequest,
 ): Promise<LockPlace | null | "late"> {
-  const { name, value = "", isBlocking, signal: stop } = request;
+  const { name, limit = 1, isBlocking, signal: stop } = request;
   const signal = AbortSignal.any([lease.lost, ...(stop === undefined ? [] : [stop])]);
   const key = queueKey(name, lease.id);
-  const lifetime = { type: "lease", leaseId: lease.id } as const;
-  const send = {
-    condition: { type: "absent" },
-    lifetime,
-    signal,
-    ...request.timeout,
-    ...lease.pin,
-  } as const;
-  const token = await store.put(key, value, send).then(({ revision }) => revision, (error) => {
-    if (!(error instanceof ConditionFailedError)) throw error;
-    return error.current!.createRevision;
-  });
+  const token = await joinQueue(store, lease, { ...request, signal });
   if (isBlocking) request.timeout = { timeoutMs: Infinity };
   for (;;) {
-    const position = await queuePosition(store, name, { key, token, signal, ...request.timeout });
+    const position = await queuePosition(store, name, {
+      key,
+      token,
+      limit,
+      signal,
+      ...request.timeout,
+    });
     if (position === null) return "late";
-    const { own, ahead } = position;
-    if (!ahead) return lease.isFresh ? own : "late";
+    const { own, blockers } = position;
+    if (blockers.length === 0) return lease.isFresh ? own : "late";
     if (!isBlocking) return null;
-    await waitForKeyDeletion(store, ahead.key, signal);
+    await waitForAnyDeletion(store, name, { entries: blockers, signal });
   }
 }
 
@@ -360,7 +502,7 @@ async function acquire(
   name: string,
   options: LockOptions & { readonly isBlocking: boolean },
 ): Promise<HeldLock | null> {
-  const { value: _value, isBlocking: _isBlocking, ...leasing } = options;
+  const { value: _value, limit: _limit, isBlocking: _isBlocking, ...leasing } = options;
   const { timeoutMs, signal } = options;
   const request: LockRequest = {
     ...options,
@@ -418,6 +560,14 @@ export async function breakLock(
   }
 }
 
+function checkLockArguments(name: string, options: LockOptions): void {
+  checkLockName(name);
+  warnAboutOptions(options, OPTIONS.lock);
+  if (options?.limit !== undefined) {
+    checkNumber("limit", options.limit, { min: 1, isInteger: true });
+  }
+}
+
 /**
  * Acquires a lock, and holds it until it is released or lost. Waiters acquire the lock in FIFO
  * order.
@@ -426,6 +576,8 @@ export async function breakLock(
  * lease expired. To reject its late writes, add {@linkcode HeldLock.isHeld} to the conditions of
  * your transactions. An external system should instead reject any `token` that is smaller than the
  * largest token it has seen.
+ *
+ * With `limit`, up to that many clients hold the lock at a time. Each holder has its own token.
  *
  * @throws {AbortedError} If the signal is aborted while the call is waiting.
  * @example
@@ -447,15 +599,14 @@ export async function acquireLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock> {
-  checkLockName(name);
-  warnAboutOptions(options, OPTIONS.lock);
+  checkLockArguments(name, options);
   return (await acquire(store, name, { ...options, isBlocking: true }))!;
 }
 
 /**
  * Acquires a lock if it is free, without waiting.
  *
- * @returns The lock, or null if another client holds it.
+ * @returns The lock, or null if the caller would have to wait.
  * @example
  * ```ts
  * import { tryLock } from "raft";
@@ -469,12 +620,12 @@ export async function tryLock(
   name: string,
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
-  checkLockName(name);
-  warnAboutOptions(options, OPTIONS.lock);
-  const { signal, timeoutMs } = options;
+  checkLockArguments(name, options);
+  const { signal, timeoutMs, limit = 1 } = options;
   const send = timeoutMs === undefined ? { signal } : { signal, timeoutMs };
   await revokeReleasedLeases(store, send);
   // Read first, so that most callers avoid a write if many try at the same time.
   const places = await lockPlaces(store, name, send);
-  return places.length > 0 ? null : await acquire(store, name, { ...options, isBlocking: false });
+  if (!isAdmitted(places, limit)) return null;
+  return await acquire(store, name, { ...options, isBlocking: false });
 }

@@ -53,7 +53,7 @@ const LATE_MS = 500;
  * The options of {@linkcode runOnce}. Aborting `signal` also indicates that this process is
  * shutting down, so a job that then throws counts as interrupted instead of failed.
  */
-export interface OnceOptions extends LockOptions {
+export interface OnceOptions extends Omit<LockOptions, "limit"> {
   /**
    * The period after the start of a run in which other callers skip the job, in milliseconds of the
    * cluster's clock.
@@ -366,7 +366,7 @@ export async function runOnce<Result>(
   let outcome: OnceOutcome<Result> | null = scheduled.outcomeOf(await scheduled.firstRead());
   let own: { readonly error: unknown } | null = null;
   for (let request = locking; outcome === null; request = { ...locking, timeoutMs: Infinity }) {
-    const lock = await acquireLock(store, name, request);
+    const lock = await acquireLock(store, name, { ...request, limit: 1 });
     const attempt = await runJobUnderLock(scheduled, lock, job, signal).finally(() =>
       lock.release()
     );

@@ -72,6 +72,8 @@ export interface LiveLock {
   /** The fencing token. */
   readonly token: Index;
   readonly expiresInMs: number;
+  /** A semaphore can have several holders. The fields above then describe the first. */
+  readonly holders: number;
   readonly waiters: number;
 }
 

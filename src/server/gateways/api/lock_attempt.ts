@@ -146,7 +146,7 @@ export class LockAttempt {
         token: this.#fencingToken,
       });
       if (position === null) break;
-      const { own, ahead } = position;
+      const { own, blockers: [ahead = null] } = position;
       this.#mayDeleteEntry ||= ahead !== null;
       if (ahead === null) {
         const isLastWriter = (await store.getItem(this.#key))?.revision === this.#entryRevision;

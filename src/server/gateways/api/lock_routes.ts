@@ -89,21 +89,31 @@ const show = storeRoute({
   operationId: "getLock",
   method: "GET",
   path: "/v1/locks/{name}",
-  summary: "Read the holder of a lock, and its waiters in order",
+  summary: "Read the holders of a lock, and its waiters in order",
   parameters: parameters.none,
   headers: headers.none,
   responses: {
     200: {
       description: "The lock is held.",
       media: JSON_MEDIA,
-      schema: namedSchema("Lock", z.object({ name: text(), holder: entry, waiting: list(entry) })),
+      schema: namedSchema(
+        "Lock",
+        z.object({
+          name: text(),
+          holder: entry,
+          holders: described(list(entry), "A semaphore can have several holders."),
+          waiting: list(entry),
+        }),
+      ),
     },
   },
   problems: [...READ_PROBLEMS, "not_found"],
   async handle(call, store) {
     const name = lockNameFromPath(call);
-    const [holder, ...waiting] = (await lockPlaces(store, name)).map(holderJson);
-    if (holder !== undefined) return jsonReply({ name, holder, waiting });
+    const queue = await lockPlaces(store, name);
+    const holders = queue.filter(({ isHolder }) => isHolder).map(holderJson);
+    const waiting = queue.slice(holders.length).map(holderJson);
+    if (holders.length > 0) return jsonReply({ name, holder: holders[0], holders, waiting });
     throw new Problem("not_found", "The lock is not held", {
       fix: ["to acquire it: POST /v1/locks/NAME?lease=ID"],
     });

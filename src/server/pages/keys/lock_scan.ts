@@ -4,10 +4,16 @@
  *
  * @module
  */
-import { expectResult } from "../../../client/key_value/key_value_response.ts";
+import { scanPrefixPages } from "../../../client/key_value/scan_prefix.ts";
 import { parseLockHolder } from "../../../client/key_value/lock_holder.ts";
 import type { Proposer } from "../../../client/proposer.ts";
-import { isLockQueueKey } from "../../../client/recipes/lock.ts";
+import {
+  countHolders,
+  isLockQueueKey,
+  LIMIT_SUFFIX,
+  limitOfEntry,
+  readLimitKey,
+} from "../../../client/recipes/lock.ts";
 import {
   inspectJob,
   jobKeys,
@@ -16,10 +22,9 @@ import {
   RECORD_SUFFIX,
   startedWallMsOf,
 } from "../../../client/recipes/once_record.ts";
+import { joinBytes } from "../../../base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
-import { rangeOfList } from "../../../client/key_value/key_range.ts";
-import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
 import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveJob, LiveLock, LiveLocks } from "../../../core/wire/messages/live_keys.ts";
 import { hasAnyPrefix } from "./key_access.ts";
@@ -39,8 +44,7 @@ const HOLDER_BYTES = 200;
 interface LockQueueSummary {
   /** The name of the lock, followed by a slash. */
   readonly prefix: Uint8Array;
-  holder: KvEntry;
-  length: number;
+  readonly entries: KvEntry[];
 }
 
 const encoder = new TextEncoder();
@@ -52,7 +56,9 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   const jobNames: string[] = [];
   let scannedKeys = 0;
   let stoppedAt: Uint8Array | null = null;
-  scan: for await (const entries of scanPrefixPages(scanner, prefix)) {
+  scan: for await (
+    const entries of scanPrefixPages(scanner.client, prefix, () => scanner.options)
+  ) {
     for (const entry of entries) {
       if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isPastDeadline()) {
         stoppedAt = entry.key;
@@ -82,45 +88,44 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
 /** Only a key that ends with this byte is decoded, which keeps the scan fast. */
 const RECORD_END = RECORD_SUFFIX.charCodeAt(RECORD_SUFFIX.length - 1);
 
-/** Uses range queries, because the items of a `list` query have no lease id. */
-async function* scanPrefixPages(
-  { client, options }: LockScanner,
-  prefix: Uint8Array,
-): AsyncGenerator<readonly KvEntry[], void> {
-  for (let after: Uint8Array = new Uint8Array(0);;) {
-    const query = rangeOfList({ type: "list", prefix, after, limit: 0, withValues: false });
-    const { entries, more } = expectResult(
-      await client.query(encodeKvQuery(query), options),
-      "range",
-    );
-    yield entries;
-    if (!more || entries.length === 0) return;
-    after = entries.at(-1)!.key;
-  }
-}
-
 async function addToLockQueue(
   { store, options }: LockScanner,
   queues: Map<string, LockQueueSummary>,
   entry: KvEntry,
 ): Promise<void> {
   const start = lastSegmentStart(entry.key);
-  // `isLockQueueKey` also accepts a request to break a lock, whose last level is not a number.
+  // `isLockQueueKey` also accepts a limit and a request to break a lock, whose last level is not a number.
   const isNumbered = /^-?[0-9a-f]+$/.test(decoder.decode(entry.key.subarray(start)));
   if (!isNumbered || !await isLockQueueKey(store, entry, options)) return;
   const prefix = entry.key.slice(0, start);
   const id = keyText(prefix);
-  const queue = queues.get(id) ?? { prefix, holder: entry, length: 0 };
+  const queue = queues.get(id) ?? { prefix, entries: [] };
   queues.set(id, queue);
-  queue.length += 1;
-  if (entry.createRevision < queue.holder.createRevision) queue.holder = entry;
+  queue.entries.push(entry);
 }
 
-/** Returns null if the holder has released the lock since the scan. */
+/** Reads the limits of the entries, oldest first, until one of them has to wait. */
+async function readHolderCount(
+  { store, options }: LockScanner,
+  entries: readonly KvEntry[],
+): Promise<number> {
+  const queue: { readonly limit: number }[] = [];
+  for (const { key, createRevision } of entries) {
+    const item = await readLimitKey(store, joinBytes([key, encoder.encode(LIMIT_SUFFIX)]), options);
+    queue.push({ limit: limitOfEntry(createRevision, item) });
+    if (countHolders(queue) < queue.length) break;
+  }
+  return countHolders(queue);
+}
+
+/** Returns null if the first holder has released the lock since the scan. */
 async function readLiveLock(
   scanner: LockScanner,
-  { prefix, holder, length }: LockQueueSummary,
+  { prefix, entries }: LockQueueSummary,
 ): Promise<LiveLock | null> {
+  const queue = entries.toSorted((one, other) => one.createRevision - other.createRevision);
+  const holder = queue[0]!;
+  const holders = queue.length === 1 ? 1 : await readHolderCount(scanner, queue);
   const item = await scanner.store.getItem(holder.key, scanner.options);
   const lease = item && await readLease(scanner, holder.leaseId);
   return item && lease && {
@@ -128,7 +133,8 @@ async function readLiveLock(
     holder: holderText(item.value),
     token: holder.createRevision,
     expiresInMs: lease.remainingMs,
-    waiters: length - 1,
+    holders,
+    waiters: queue.length - holders,
   };
 }
 

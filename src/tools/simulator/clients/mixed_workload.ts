@@ -127,7 +127,7 @@ class MixedClients implements Workload {
     referenceStore: ReferenceStore,
   ) {
     const options = { ...workload, ...plan, referenceStore };
-    const holders = new Map<string, HeldLock>();
+    const holders = new Map<HeldLock, number>();
     const names = (kind: string, length: number): string[] =>
       Array.from({ length }, (_, at) => `${kind}-${at + 1}`);
     this.#referenceStore = referenceStore;

@@ -15,6 +15,8 @@ import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 /** Each client that holds or waits for a lock has a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
+/** The limits that the contenders choose from. The second lock is a semaphore with mixed limits. */
+const LIMITS = { "lock/1": [1], "lock/2": [1, 2, 2, 2, 3] } as const;
 /**
  * A lock protects the key with this prefix and the lock's name. The value is the fencing token and
  * the writer's name.
@@ -35,10 +37,10 @@ export class SimulatedHolder extends MixedClient {
   idle = false;
   stopping = false;
   readonly #store: KeyValueClient;
-  /** The handle of the presumed holder of each lock, by lock name. Shared by all clients. */
-  readonly #heldLocks: Map<string, HeldLock>;
+  /** The handles of the presumed holders, with the limits that they chose. Shared by all clients. */
+  readonly #heldLocks: Map<HeldLock, number>;
 
-  constructor(name: string, options: MixedOptions, holders: Map<string, HeldLock>) {
+  constructor(name: string, options: MixedOptions, holders: Map<HeldLock, number>) {
     super(name, options);
     this.#heldLocks = holders;
     this.#store = new KeyValueClient(this.worker.client);
@@ -49,8 +51,10 @@ export class SimulatedHolder extends MixedClient {
     const { prng, client } = this.worker;
     while (!this.stopping) {
       try {
-        const lock = await this.#acquireLock(prng.pick(LOCKS));
-        if (lock !== null) await this.#holdLock(lock);
+        const name = prng.pick(LOCKS);
+        const limit = prng.pick<number>(LIMITS[name]);
+        const lock = await this.#acquireLock(name, limit);
+        if (lock !== null) await this.#holdLock(lock, limit);
       } catch (error) {
         if (!isExpectedError(error)) throw error;
       }
@@ -60,12 +64,12 @@ export class SimulatedHolder extends MixedClient {
     this.idle = true;
   }
 
-  async #acquireLock(name: string): Promise<HeldLock | null> {
+  async #acquireLock(name: string, limit: number): Promise<HeldLock | null> {
     const { prng, runtime } = this.worker;
     this.calledCount += 1;
     const timeout = new AbortController();
     const timer = runtime.clock.setTimer(() => timeout.abort(), TIMEOUT_MS);
-    const options = { ttlMs: prng.pick(TTLS_MS), runtime, signal: timeout.signal };
+    const options = { ttlMs: prng.pick(TTLS_MS), limit, runtime, signal: timeout.signal };
     try {
       return await (prng.chance(0.3) ? tryLock : acquireLock)(this.#store, name, options);
     } finally {
@@ -73,17 +77,22 @@ export class SimulatedHolder extends MixedClient {
     }
   }
 
-  async #holdLock(lock: HeldLock): Promise<void> {
+  /** Throws if a lock has more holders than the limit of one of them allows. */
+  #checkHolderCount(name: string): void {
+    const holders = [...this.#heldLocks].filter(([one]) => one.name === name && !one.lost.aborted);
+    const limit = Math.min(...holders.map(([, chosen]) => chosen));
+    if (holders.length <= limit) return;
+    throw new PropertyViolation(
+      "Lock",
+      `${this.worker.name} has acquired ${name}, whose limit is ${limit}, but the holders with the ` +
+        `tokens ${holders.map(([{ token }]) => token).join(", ")} all believe that they hold it`,
+    );
+  }
+
+  async #holdLock(lock: HeldLock, limit: number): Promise<void> {
     const { prng } = this.worker;
-    const before = this.#heldLocks.get(lock.name);
-    if (before?.lost.aborted === false && this.options.clocksAgree) {
-      throw new PropertyViolation(
-        "Lock",
-        `${this.worker.name} holds ${lock.name} with token ${lock.token}, but the holder with ` +
-          `token ${before.token} was not notified that it lost the lock`,
-      );
-    }
-    this.#heldLocks.set(lock.name, lock);
+    this.#heldLocks.set(lock, limit);
+    if (this.options.clocksAgree) this.#checkHolderCount(lock.name);
     if (prng.chance(CUT_CHANCE)) this.#isolateClient(2 * lock.lease.ttlMs);
     for (let left = prng.range(1, WRITES_MAX); left > 0 && !this.stopping; left -= 1) {
       // Sometimes keep writing after the lock is lost, to check that fencing rejects those writes.
@@ -91,7 +100,7 @@ export class SimulatedHolder extends MixedClient {
       await this.#writeUnderLock(lock);
       await pauseRandomly(this.worker, WORK_MS_MAX);
     }
-    if (this.#heldLocks.get(lock.name) === lock) this.#heldLocks.delete(lock.name);
+    this.#heldLocks.delete(lock);
     await lock.release();
   }
 

@@ -168,6 +168,20 @@ describe("HTTP leases and locks", () => {
     assert.equal((await send("POST /v1/txn", { body })).succeeded, false);
   });
 
+  it("shows all holders of a semaphore, and acquires it only after they have left", async () => {
+    const semaphore = { ...LONG, limit: 3 };
+    const first = await acquireLock(store, "shared", semaphore);
+    const second = await acquireLock(store, "shared", semaphore);
+    const { holder, holders, waiting } = await send("GET /v1/locks/shared");
+    assert.deepEqual([holder.token, holders[1].token, waiting], [first.token, second.token, []]);
+    const line = `POST /v1/locks/shared?lease=${await grant()}`;
+    await first.release();
+    assert.equal((await send(line)).code, "lock_not_acquired");
+    await second.release();
+    assert.ok((await send(line)).token > second.token);
+    assert.equal(await tryLock(store, "shared", semaphore), null);
+  });
+
   it("keeps the queue position and fencing token if a lock request is retried on another node", async () => {
     const holder = await acquireLock(store, "again", LONG);
     const line = `POST /v1/locks/again?lease=${await grant()}&wait=1h`;

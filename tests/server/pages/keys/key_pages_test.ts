@@ -6,6 +6,7 @@ import {
   type AccessRule,
   KeyValueClient,
 } from "../../../../src/client/key_value/key_value_client.ts";
+import { acquireLock } from "../../../../src/client/recipes/lock.ts";
 import type {
   KeysFailure,
   LiveKey,
@@ -228,6 +229,16 @@ describe("the key browser", () => {
     assert.ok(isComplete);
     const waiter = (await world.get<LiveLevel>("/live/keys?prefix=cron/a/")).entries[1]!.id;
     assert.deepEqual((await world.get<LiveLocks>(`/live/locks?prefix=${waiter}`)).locks, []);
+  });
+
+  it("counts the holders of a semaphore separately from its waiters", async () => {
+    const world = await PagesWorld.open();
+    const options = { limit: 2, ttlMs: 600_000, runtime: world.world.addMachine("user").boot() };
+    await world.settle(acquireLock(world.store, "roll", options));
+    await world.settle(acquireLock(world.store, "roll", options));
+    await world.queue("roll", "third");
+    const { locks } = await world.get<LiveLocks>("/live/locks");
+    assert.deepEqual(locks.map(({ holders, waiters }) => [holders, waiters]), [[2, 1]]);
   });
 
   it("reports bad input, too many requests and a lost quorum", async () => {

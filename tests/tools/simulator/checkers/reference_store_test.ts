@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { prefixRange } from "../../../../src/client/key_value/key_range.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
+import { encodeTransaction } from "../../../../src/client/key_value/transaction.ts";
+import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import { checkFencing } from "../../../../src/tools/simulator/checkers/fencing_rule.ts";
 import { ReferenceStore } from "../../../../src/tools/simulator/checkers/reference_store.ts";
 import {
@@ -110,6 +112,19 @@ describe("checkFencing", () => {
     const gone: KvCommand = { type: "delete", key: encoder.encode("l/1"), condition: NO_CONDITION };
     const writes = [...waiters, put("k", "2 ann"), put("k", "2 ann"), gone, put("k", "3 bob")];
     checkFencing(worldOf(writes).referenceStore, "l", "k");
+  });
+
+  it("accepts as many holders of a semaphore as the smallest of their limits", () => {
+    const join = (key: string, limit: string): KvCommand =>
+      encodeTransaction({ then: [{ put: key, value: "" }, { put: `${key}/limit`, value: limit }] });
+    const queue = [join("l/a", "2"), join("l/b", "3"), join("l/c", "3")];
+    checkFencing(
+      worldOf([...queue, put("k", "2 bob"), put("k", "1 ann")]).referenceStore,
+      "l",
+      "k",
+    );
+    const third = worldOf([...queue, put("k", "3 cy")]).referenceStore;
+    assert.throws(() => checkFencing(third, "l", "k"), PropertyViolation);
   });
 
   it("detects a write without the lock or with another holder's token", () => {

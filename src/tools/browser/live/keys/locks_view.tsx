@@ -26,13 +26,14 @@ export function LocksView(props: KeysProps): JSX.Element {
       <div class="halves">
         <Panel title="Locks and elections">
           <Table columns={["Name", "Holder", "Waiting"]} emptyText="No lock is held.">
-            {locks.map(({ name, holder, token, expiresInMs, waiters }) => (
+            {locks.map(({ name, holder, token, expiresInMs, holders, waiters }) => (
               <tr key={name.id}>
                 <th scope="row">
                   <Name text={name.label} href={linkTo({ view: "keys", prefix: name.id })} />
                 </th>
                 <td>
                   <Name text={holder} />
+                  {holders > 1 && ` and ${holders - 1} more`}
                   <small>token {token}, lease expires in {formatDuration(expiresInMs)}</small>
                 </td>
                 <td>{waiters}</td>

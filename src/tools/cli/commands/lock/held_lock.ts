@@ -7,7 +7,9 @@
 import { parseLockHolder } from "../../../../client/key_value/lock_holder.ts";
 import {
   acquireLock,
+  countHolders,
   type HeldLock,
+  isAdmitted,
   type LockPlace,
   lockPlaces,
   tryLock,
@@ -32,6 +34,8 @@ export interface LockRequest {
   /** The description of the lock in messages, such as `lock "backup"`. */
   readonly resourceLabel: string;
   readonly ttlMs: number;
+  /** The maximum number of holders. Default: 1. */
+  readonly limit?: number;
   /** The value that identifies this holder to other clients. */
   readonly value: string;
   /** Maximum wait for the lock. 0 means try once, and `Infinity` means no limit. */
@@ -74,8 +78,8 @@ export function describeHost({ hostname, pid }: HostProcess): string {
   return JSON.stringify({ host: hostname, pid, since: new Date().toISOString() });
 }
 
-export function queueEntryFields({ token, leaseId, key, value }: LockPlace): JsonObject {
-  return { token, leaseId, key, ...parseLockHolder(value) ?? valueFields(value) };
+export function queueEntryFields({ token, leaseId, key, value, limit }: LockPlace): JsonObject {
+  return { token, leaseId, key, limit, ...parseLockHolder(value) ?? valueFields(value) };
 }
 
 export function holderText(value: Uint8Array): string {
@@ -85,9 +89,26 @@ export function holderText(value: Uint8Array): string {
     : `process ${owner.pid} on ${owner.host}, since ${owner.since}`;
 }
 
-export function queueEntryText({ token, value }: LockPlace): string {
+export function queueEntryText({ token, value, limit }: LockPlace): string {
   const text = holderText(value);
-  return text === "" ? `token ${token}` : `${text} (token ${token})`;
+  const details = limit === 1 ? `token ${token}` : `token ${token}, limit ${limit}`;
+  return text === "" ? details : `${text} (${details})`;
+}
+
+export interface LockQueue {
+  readonly holders: readonly LockPlace[];
+  readonly waiting: readonly LockPlace[];
+}
+
+export function splitQueue(places: readonly LockPlace[]): LockQueue {
+  const holderCount = countHolders(places);
+  return { holders: places.slice(0, holderCount), waiting: places.slice(holderCount) };
+}
+
+/** Describes the first holder, and counts the others. */
+export function holdersText([first, ...others]: readonly LockPlace[]): string {
+  const text = queueEntryText(first!);
+  return others.length === 0 ? text : `${text} and ${others.length} more`;
 }
 
 function notAcquiredExit({ command }: LockRequest): ExitCode {
@@ -100,18 +121,19 @@ async function notAcquiredError(
 ): Promise<CommandFailure> {
   const { name, resourceLabel, waitMs } = request;
   let readError = "";
-  const [holder, ...others] = await lockPlaces(store, name).catch((error: Error) => {
+  const places = await lockPlaces(store, name).catch((error: Error) => {
     readError = error.message;
     return [];
   });
+  const { holders, waiting } = splitQueue(places);
   const inTime = waitMs === 0 ? "" : ` within ${formatDuration(waitMs)}`;
   return new CommandFailure(`${resourceLabel} was not acquired${inTime}`, {
     exit: notAcquiredExit(request),
-    why: holder === undefined ? [readError].filter((text) => text !== "") : [
-      `held by ${queueEntryText(holder)}`,
-      ...(others.length === 0
+    why: holders.length === 0 ? [readError].filter((text) => text !== "") : [
+      `held by ${holdersText(holders)}`,
+      ...(waiting.length === 0
         ? []
-        : [`${counted(others.length, "other client")} waiting in the queue`]),
+        : [`${counted(waiting.length, "other client")} waiting in the queue`]),
     ],
     fix: [waitMs === 0 ? "wait for it: --wait 1m" : "wait longer: --wait 10m"],
     isRetryable: true,
@@ -127,23 +149,24 @@ async function acquire(
   store: KeyValueAccess,
   request: LockRequest,
 ): Promise<HeldLock | null> {
-  const { name, resourceLabel, ttlMs, value, waitMs } = request;
+  const { name, resourceLabel, ttlMs, limit = 1, value, waitMs } = request;
   const runtime = await context.runtime();
   const stop = new AbortController();
   const isLimited = waitMs > 0 && waitMs < Infinity;
   const work = async (): Promise<HeldLock | null> => {
     if (waitMs > 0 && context.host.standardError.isTerminal) {
-      const [holder] = await lockPlaces(store, name, { signal: stop.signal }).catch((error) => {
+      const places = await lockPlaces(store, name, { signal: stop.signal }).catch((error) => {
         if (!isLimited || stop.signal.aborted) throw error;
         context.info(`${error.message}; retrying`);
         return [];
       });
-      if (holder !== undefined) {
-        context.info(`waiting for ${resourceLabel}, held by ${queueEntryText(holder)}`);
+      if (!isAdmitted(places, limit)) {
+        const { holders } = splitQueue(places);
+        context.info(`waiting for ${resourceLabel}, held by ${holdersText(holders)}`);
       }
     }
     const timeoutMs = isLimited ? waitMs : context.remainingMs();
-    const options = { ttlMs, value, runtime, signal: stop.signal, timeoutMs };
+    const options = { ttlMs, limit, value, runtime, signal: stop.signal, timeoutMs };
     const lock = await (waitMs === 0 ? tryLock : acquireLock)(store, name, options);
     if (!stop.signal.aborted) return lock;
     // The wait was aborted, but the lock may have been granted at the same moment.

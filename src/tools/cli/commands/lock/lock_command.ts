@@ -3,23 +3,40 @@
  *
  * @module
  */
-import { breakLock, type LockPlace, lockPlaces } from "../../../../client/recipes/lock.ts";
-import { optional, program, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { scanPrefixPages } from "../../../../client/key_value/scan_prefix.ts";
+import {
+  breakLock,
+  isLockQueueKey,
+  type LockPlace,
+  lockPlaces,
+} from "../../../../client/recipes/lock.ts";
+import {
+  integer,
+  optional,
+  program,
+  settings,
+  text,
+  toggle,
+} from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import type { JsonObject } from "../../format/json.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import {
   describeHost,
+  holdersText,
   holdLock,
+  type LockQueue,
   queueEntryFields,
   queueEntryText,
+  splitQueue,
   ttlSetting,
   waitSetting,
 } from "./held_lock.ts";
-import { readOptions } from "../../key_value_requests.ts";
+import { pageOptions, readOptions } from "../../key_value_requests.ts";
 
 /** The time that the holder gets to release the lock before its lease is revoked. */
 const BREAK_GRACE_MS = 5_000;
@@ -37,6 +54,9 @@ export const lock = declareCommand({
     "every earlier holder. RAFT_LOCK_KEY names a key that exists while the lock is held. To " +
     "write only while you hold the lock, make a raft txn conditional on that key's creation " +
     "revision being equal to the token.\n\n" +
+    "With --limit N, the lock is a semaphore: up to N clients hold it at a time, each with its " +
+    "own token. If clients use different limits, the smallest limit among the holders applies. " +
+    "A client without --limit has the limit 1.\n\n" +
     "A lock does not prevent repeated runs: after CMD finishes, the next machine runs it " +
     "again. To run a job once across many machines, use raft once.\n\n" +
     "The command fails if no leader responds within --timeout (5 seconds by default), or " +
@@ -57,6 +77,8 @@ export const lock = declareCommand({
       "run ./sync.sh, or skip it (--try) silently (-q) if the lock is held",
     "raft lock deploy --wait 5m -- make deploy":
       "wait up to 5 minutes for the lock, then run make deploy",
+    "raft lock rollout --limit 2 -- ./upgrade.sh":
+      "run ./upgrade.sh on at most 2 machines at a time",
     "raft lock maintenance": "hold the lock until Ctrl-C",
   },
   arguments: settings({
@@ -65,10 +87,17 @@ export const lock = declareCommand({
   }),
   options: settings({
     ttl: ttlSetting("How long the lock stays held after its holder fails"),
+    limit: optional(integer({
+      placeholder: "N",
+      summary: "Let up to this many clients hold the lock at a time",
+      min: 1,
+      defaultNote: "1",
+    })),
     wait: waitSetting(),
     try: toggle({ summary: "Do not wait if the lock is already held" }),
   }),
-  async run(context, { arguments: { name, command }, options: { ttl, wait, try: isTry } }) {
+  async run(context, { arguments: { name, command }, options }) {
+    const { ttl, limit = 1, wait, try: isTry } = options;
     if (isTry && wait !== undefined) {
       throw new UsageError("Cannot use both --try and --wait: choose one");
     }
@@ -76,6 +105,7 @@ export const lock = declareCommand({
       name,
       resourceLabel: `lock "${name}"`,
       ttlMs: ttl,
+      limit,
       value: describeHost(context.host),
       waitMs: isTry ? 0 : wait ?? Infinity,
       command,
@@ -88,7 +118,7 @@ export const lock = declareCommand({
  * Finds the held locks through the leases, because a lock's keys are named `<lock name>/<lease id
  * in hex>`.
  */
-async function lockNames(context: CommandContext): Promise<string[]> {
+async function allLockNames(context: CommandContext): Promise<Set<string>> {
   const { keyValue } = await context.cluster();
   const names = new Set<string>();
   for await (const { id, keyCount } of keyValue.leases(readOptions(context))) {
@@ -101,31 +131,66 @@ async function lockNames(context: CommandContext): Promise<string[]> {
       if (name.endsWith(end)) names.add(name.slice(0, -end.length));
     }
   }
-  return [...names].sort((a, b) => a < b ? -1 : 1);
+  return names;
+}
+
+/**
+ * Returns the names with this prefix that may be locks. It reads keys instead of leases, so it
+ * needs only the permission to read the prefix.
+ */
+async function lockNamesWithPrefix(context: CommandContext, prefix: string): Promise<Set<string>> {
+  const cluster = await context.cluster();
+  const names = new Set<string>();
+  for await (const page of scanPrefixPages(cluster, toBytes(prefix), () => pageOptions(context))) {
+    for (const entry of page) {
+      if (!await isLockQueueKey(cluster.keyValue, entry, pageOptions(context))) continue;
+      const name = /^(.*)\/-?[0-9a-f]+$/s.exec(toText(entry.key) ?? "")?.[1];
+      if (name?.startsWith(prefix)) names.add(name);
+    }
+  }
+  return names;
+}
+
+function holderFields(holders: readonly LockPlace[]): JsonObject {
+  return { holder: queueEntryFields(holders[0]!), holders: holders.map(queueEntryFields) };
 }
 
 export const lockLs = declareCommand({
   name: "lock ls",
   summary: "List locks and their holders",
-  description: "Elections are locks, so they are listed too.",
-  examples: { "raft lock ls": "list names, holders and the number of waiting clients" },
-  async run(context) {
+  description: "Elections are locks, so they are listed too. Give a prefix if access rules allow " +
+    "only some keys.",
+  examples: {
+    "raft lock ls": "list names, holders and the number of waiting clients",
+    "raft lock ls deploy/": "list the locks whose names start with deploy/",
+  },
+  arguments: settings({
+    prefix: optional(
+      text({
+        placeholder: "PREFIX",
+        summary: "List only locks whose names start with this prefix",
+      }),
+    ),
+  }),
+  async run(context, { arguments: { prefix = "" } }) {
     const { keyValue } = await context.cluster();
-    const locks: { readonly name: string; readonly places: readonly LockPlace[] }[] = [];
-    for (const name of await lockNames(context)) {
-      const queue = await lockPlaces(keyValue, name, readOptions(context));
-      if (queue.length > 0) locks.push({ name, places: queue });
+    const names =
+      await (prefix === "" ? allLockNames(context) : lockNamesWithPrefix(context, prefix));
+    const locks: (LockQueue & { readonly name: string })[] = [];
+    for (const name of [...names].sort((a, b) => a < b ? -1 : 1)) {
+      const places = await lockPlaces(keyValue, name, pageOptions(context));
+      if (places.length > 0) locks.push({ name, ...splitQueue(places) });
     }
-    const rows = locks.map(({ name, places: [holder, ...waiting] }) => [
+    const rows = locks.map(({ name, holders, waiting }) => [
       printable(toBytes(name)),
-      queueEntryText(holder!),
+      holdersText(holders),
       String(waiting.length),
     ]);
     return {
       document: {
-        locks: locks.map(({ name, places: [holder, ...waiting] }) => ({
+        locks: locks.map(({ name, holders, waiting }) => ({
           name,
-          holder: queueEntryFields(holder!),
+          ...holderFields(holders),
           waiting: waiting.length,
         })),
       },
@@ -136,14 +201,11 @@ export const lockLs = declareCommand({
   },
 });
 
-/** Returns the holder, then the waiting clients. Throws if the lock is not held. */
-async function readQueue(
-  context: CommandContext,
-  name: string,
-): Promise<readonly [LockPlace, ...LockPlace[]]> {
+/** Throws if the lock is not held. */
+async function readQueue(context: CommandContext, name: string): Promise<LockQueue> {
   const { keyValue } = await context.cluster();
-  const [holder, ...waiting] = await lockPlaces(keyValue, name, readOptions(context));
-  if (holder !== undefined) return [holder, ...waiting];
+  const places = await lockPlaces(keyValue, name, readOptions(context));
+  if (places.length > 0) return splitQueue(places);
   throw new CommandFailure(`lock "${name}" is not held`, {
     exit: ExitCode.notFound,
     fix: ["list the locks: raft lock ls"],
@@ -152,26 +214,43 @@ async function readQueue(
 
 export const lockShow = declareCommand({
   name: "lock show",
-  summary: "Show the holder of a lock and the waiting clients",
+  summary: "Show the holders of a lock and the waiting clients",
   description: "Waiting clients are listed in the order in which they will acquire the lock. " +
-    "Exits with code 3 if the lock is not held.",
+    "Exits with code 3 if the lock is not held. In JSON, holder is the first of holders.",
   examples: {
     "raft lock show backup": "show which machine holds the lock",
     "raft lock show backup --field holder.token": "print the holder's fencing token",
   },
   arguments: lockArgs,
   async run(context, { arguments: { name } }) {
-    const [holder, ...waiting] = await readQueue(context, name);
+    const { holders, waiting } = await readQueue(context, name);
     const lines = [
-      `held by ${queueEntryText(holder)}`,
+      ...holders.map((one) => `held by ${queueEntryText(one)}`),
       ...waiting.map((one) => `waiting: ${queueEntryText(one)}`),
     ];
     return {
-      document: { name, holder: queueEntryFields(holder), waiting: waiting.map(queueEntryFields) },
+      document: { name, ...holderFields(holders), waiting: waiting.map(queueEntryFields) },
       text: `${lines.join("\n")}\n`,
     };
   },
 });
+
+/** Returns the holder with this token. Without a token, the lock must have only one holder. */
+function chooseHolder(
+  name: string,
+  holders: readonly LockPlace[],
+  token: number | undefined,
+): LockPlace {
+  const [holder, ...others] = holders.filter((one) => token === undefined || one.token === token);
+  if (holder !== undefined && others.length === 0) return holder;
+  const isMissing = holder === undefined;
+  const reason = isMissing ? `no holder has token ${token}` : "it has several holders";
+  throw new CommandFailure(`lock "${name}" was not broken: ${reason}`, {
+    exit: isMissing ? ExitCode.notFound : ExitCode.refused,
+    why: holders.map((one) => `held by ${queueEntryText(one)}`),
+    fix: [`choose a holder by its token, such as --token ${holders[0]!.token}`],
+  });
+}
 
 export const lockBreak = declareCommand({
   name: "lock break",
@@ -182,7 +261,8 @@ export const lockBreak = declareCommand({
     "The command that the holder runs under raft lock is killed, and the next waiting client " +
     "acquires the lock. A holder that does not respond within 5 seconds still loses the " +
     "lock, but its command may keep running for a while. If the holder has crashed, you do " +
-    "not need this command: the lock expires automatically.",
+    "not need this command: the lock expires automatically. If a semaphore has several holders, " +
+    "choose one with --token.",
   examples: {
     "raft lock break backup --confirm backup":
       "force the release of the lock backup; --confirm repeats its name",
@@ -190,11 +270,21 @@ export const lockBreak = declareCommand({
   arguments: lockArgs,
   options: settings({
     confirm: optional(text({ placeholder: "NAME", summary: "Repeat the lock name to confirm" })),
+    token: optional(integer({
+      placeholder: "N",
+      summary: "Break only the hold with this fencing token",
+      min: 1,
+    })),
   }),
-  async run(context, { arguments: { name }, options: { confirm } }) {
-    const [holder] = await readQueue(context, name);
+  async run(context, { arguments: { name }, options: { confirm, token } }) {
+    const holder = chooseHolder(name, (await readQueue(context, name)).holders, token);
     if (confirm !== name) {
-      const words = ["lock break", toBytes(name), flagWithValue("--confirm", name)];
+      const words = [
+        "lock break",
+        toBytes(name),
+        flagWithValue("--confirm", name),
+        ...(token === undefined ? [] : [`--token ${token}`]),
+      ];
       throw new CommandFailure(`lock "${name}" was not broken: confirmation is required`, {
         exit: ExitCode.refused,
         why: [`held by ${queueEntryText(holder)}, which may still be using it`],

@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { InvalidRequestError } from "../../../src/base/errors.ts";
+import { LIST_BYTES_MAX } from "../../../src/base/limits.ts";
+import {
+  acquireLock,
+  type HeldLock,
+  isLockQueueKey,
+  LIMIT_SUFFIX,
+  lockPlaces,
+  tryLock,
+} from "../../../src/client/recipes/lock.ts";
+import { RecipeWorld } from "./recipe_world.ts";
+
+/** Contenders for one lock, which are numbered in the order of their arrival. */
+class Contenders extends RecipeWorld {
+  readonly locks = new Map<number, HeldLock>();
+  readonly user = this.client("user");
+  #count = 0;
+
+  async join(limits: readonly number[], value = ""): Promise<void> {
+    const { store, runtime } = this.user;
+    for (const limit of limits) {
+      const number = this.#count += 1;
+      const options = { limit, value, runtime, ttlMs: 600_000 };
+      void acquireLock(store, "a", options).then((lock) => this.locks.set(number, lock));
+      await this.pass(300);
+    }
+  }
+
+  /** Releases the locks at the same time, and returns the holders afterwards. */
+  async release(...numbers: readonly number[]): Promise<number[]> {
+    await this.settle(Promise.all(numbers.map((number) => this.locks.get(number)!.release())));
+    for (const number of numbers) this.locks.delete(number);
+    await this.pass(300);
+    return this.holders;
+  }
+
+  get holders(): number[] {
+    return [...this.locks.keys()].sort((a, b) => a - b);
+  }
+}
+
+async function contenders(limits: readonly number[], value = ""): Promise<Contenders> {
+  const world = new Contenders(1);
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
+  await world.join(limits, value);
+  return world;
+}
+
+describe("a lock with a limit", () => {
+  it("admits that many holders in order of arrival, whichever holder leaves", async () => {
+    const world = await contenders([3, 3, 3, 3, 3, 3, 3]);
+    assert.deepEqual(world.holders, [1, 2, 3]);
+    const places = await world.settle(lockPlaces(world.user.store, "a"));
+    assert.equal(places.map(({ isHolder }) => Number(isHolder)).join(""), "1110000");
+    assert.deepEqual(
+      world.holders.map((n) => world.locks.get(n)!.token),
+      places.slice(0, 3).map(({ token }) => token),
+    );
+    assert.deepEqual(await world.release(2), [1, 3, 4]);
+    assert.deepEqual(await world.release(1, 4), [3, 5, 6]);
+    assert.deepEqual(await world.release(6), [3, 5, 7]);
+  });
+
+  it("never exceeds the limit of an earlier holder, and lets no contender overtake", async () => {
+    const world = await contenders([2, 5, 5, 1, 5, 5]);
+    assert.deepEqual(world.holders, [1, 2]);
+    assert.deepEqual(await world.release(1), [2, 3]);
+    assert.deepEqual(await world.release(3), [2]);
+    assert.deepEqual(await world.release(2), [4]);
+    assert.deepEqual(await world.release(4), [5, 6]);
+  });
+
+  it("finds a limit that is on the page after its entry", async () => {
+    const world = await contenders([2], "x".repeat(LIST_BYTES_MAX));
+    await world.join([2]);
+    await world.until(() => world.holders.length === 2, { what: "two holders" });
+    assert.deepEqual([...world.locks.values()].map(({ limit }) => limit), [2, 2]);
+  });
+
+  it("is acquired by tryLock only while it has a free slot", async () => {
+    const world = await contenders([2]);
+    const { store, runtime } = world.user;
+    const attempt = (limit: number) => world.settle(tryLock(store, "a", { limit, runtime }));
+    assert.equal(await attempt(1), null);
+    assert.equal((await attempt(3))?.limit, 3);
+    assert.equal(await attempt(3), null);
+    for (const limit of [0, 1.5, NaN]) await assert.rejects(attempt(limit), InvalidRequestError);
+  });
+
+  it("has limit keys that count as part of the queue, so that undelete skips them", async () => {
+    const world = await contenders([2]);
+    const { key, leaseId } = world.locks.get(1)!;
+    const entry = { key: new TextEncoder().encode(key + LIMIT_SUFFIX), leaseId };
+    assert.equal(await world.settle(isLockQueueKey(world.user.store, entry, {})), true);
+  });
+});
