@@ -21,9 +21,6 @@ export const LIST_BYTES_MAX = 1 * MIB;
 /** Pages of a listing that a client reads before its consumer needs them. */
 export const LIST_READ_AHEAD_BYTES_MAX = 64 * MIB;
 
-/** How often a listing starts if its revision is compacted before the first output. */
-export const LIST_TRIES = 3;
-
 /** Range responses buffered for one etcd client. etcd returns a whole range in one response. */
 export const ETCD_RANGE_BYTES_MAX = 512 * MIB;
 /** Large etcd range responses that are built concurrently. */

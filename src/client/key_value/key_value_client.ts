@@ -77,7 +77,7 @@ import {
   readResult,
 } from "./key_value_response.ts";
 import { KeyValueWatch, type WatchOptions } from "./key_value_watch.ts";
-import { itemsBytes, type ListOptions, listPages, readAhead } from "./listing.ts";
+import { type CountedPage, itemsBytes, type ListOptions, listPages, readAhead } from "./listing.ts";
 import {
   checkLifetime,
   encodeTransaction,
@@ -529,7 +529,7 @@ export class KeyValueClient {
     checkOptions(options, OPTIONS.list);
     const pages = listPages({
       list: (page) => this.list(prefix, page),
-      count: (page) => this.count(prefix, page),
+      listAndCount: (page) => this.listAndCount(prefix, page),
     }, options);
     const { signal } = options;
     for await (const { items } of readAhead(pages, (page) => itemsBytes(page.items))) {
@@ -539,15 +539,17 @@ export class KeyValueClient {
   }
 
   /**
-   * Counts the keys of all pages that {@linkcode KeyValueClient.list} would return.
+   * Reads a page like {@linkcode KeyValueClient.list}, and counts its keys and those of later pages.
    *
    * @ignore
    */
-  async count(prefix: BytesOrText, options: ListOptions = {}): Promise<number> {
-    const { after = "", revision = 0 } = options;
+  async listAndCount(prefix: BytesOrText, options: ListOptions = {}): Promise<CountedPage> {
+    const { after = "", limit = 0, withValues = true, revision = 0 } = options;
     const keys = { prefix: toBytes(prefix), after: toBytes(after) };
-    const range = rangeOfList({ type: "list", ...keys, limit: 0, withValues: false });
-    return (await this.#readRange({ ...range, revision, countOnly: true }, options)).count;
+    const range = rangeOfList({ type: "list", ...keys, limit, withValues });
+    const page = await this.#readRange({ ...range, revision, withCount: true }, options);
+    const { entries: items, more, count } = page;
+    return { type: "list", revision: revision || page.revision, items, more, count };
   }
 
   /**

@@ -11,7 +11,7 @@
  * @module
  */
 import { NotFoundError, RevisionCompactedError } from "../../base/errors.ts";
-import { LIST_READ_AHEAD_BYTES_MAX, LIST_TRIES } from "../../base/limits.ts";
+import { LIST_READ_AHEAD_BYTES_MAX } from "../../base/limits.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
 import type { KvListResult } from "../../core/wire/messages/kv_messages.ts";
 import { pinCluster } from "../cluster_pin.ts";
@@ -29,10 +29,13 @@ export interface ListOptions extends QueryOptions {
   readonly withValues?: boolean;
 }
 
+/** A page, and the number of keys in it and in all later pages. */
+export type CountedPage = KvListResult & { readonly count: number };
+
 /** The requests that a listing sends for its prefix. */
 export interface ListingSource {
   readonly list: (options: ListOptions) => Promise<KvListResult>;
-  readonly count: (options: ListOptions) => Promise<number>;
+  readonly listAndCount: (options: ListOptions) => Promise<CountedPage>;
   /** True if the consumer uses only the names of the keys, so that an update does not affect it. */
   readonly isNamesOnly?: boolean;
 }
@@ -41,10 +44,10 @@ export interface ListingSource {
  * Sends a request at a revision that an earlier page has reported. A stale read can reach a node
  * that lacks this revision, so the request is then repeated as a linearizable read.
  */
-export async function readAtKnownRevision<Result>(
-  read: (options: ListOptions) => Promise<Result>,
+export async function readAtKnownRevision(
+  read: ListingSource["list"],
   options: ListOptions,
-): Promise<Result> {
+): Promise<KvListResult> {
   try {
     return await read(options);
   } catch (error) {
@@ -64,8 +67,13 @@ export async function* listPages(
 ): AsyncGenerator<KvListResult, void> {
   // A restored cluster can have other keys at the same revision.
   const options = { ...given, ...pinCluster(given) };
-  let { page, unreadCount } = await readFirstPage(source, options);
-  const { revision } = page;
+  let page = await source.list(options);
+  if (!page.more) return yield page;
+  // Only a long listing pays for the count. The page is read again, so that both have one revision.
+  const counted = await source.listAndCount(options);
+  const { revision } = counted;
+  let unreadCount = counted.count - counted.items.length;
+  page = counted;
   while (page.more && page.items.length > 0) {
     const next = { ...options, after: page.items.at(-1)!.key.slice() };
     yield page;
@@ -78,24 +86,6 @@ export async function* listPages(
     unreadCount -= page.items.length;
   }
   yield page;
-}
-
-/** Also counts the keys after the page. Starts again if the revision is compacted before that. */
-async function readFirstPage(
-  source: ListingSource,
-  options: ListOptions,
-): Promise<{ readonly page: KvListResult; readonly unreadCount: number }> {
-  for (let tries = 1;; tries += 1) {
-    const page = await source.list(options);
-    const last = page.items.at(-1);
-    if (!page.more || last === undefined) return { page, unreadCount: 0 };
-    try {
-      const rest = { ...options, after: last.key, revision: page.revision };
-      return { page, unreadCount: await readAtKnownRevision(source.count, rest) };
-    } catch (error) {
-      if (!(error instanceof RevisionCompactedError) || tries === LIST_TRIES) throw error;
-    }
-  }
 }
 
 interface CompactedListing {

@@ -17,7 +17,10 @@ async function storeOf(keys: readonly string[]): Promise<KeyValueClient> {
 }
 
 function sourceOf(store: KeyValueClient): ListingSource {
-  return { list: (page) => store.list("k/", page), count: (page) => store.count("k/", page) };
+  return {
+    list: (page) => store.list("k/", page),
+    listAndCount: (page) => store.listAndCount("k/", page),
+  };
 }
 
 async function compactAll(store: KeyValueClient): Promise<void> {
@@ -63,16 +66,17 @@ describe("listPages", () => {
     });
   }
 
-  it("starts again if the revision is compacted before the first page is delivered", async () => {
+  it("finishes in a store that is written before each request and retains no history", async () => {
     const store = await storeOf(KEYS);
-    let isChanged = false;
-    const count: ListingSource["count"] = async (page) => {
-      if (!isChanged) await store.delete("k/a").then(() => compactAll(store));
-      isChanged = true;
-      return await store.count("k/", page);
+    await store.keepHistory({ changesMax: 0, bytesMax: 0 });
+    const { list, listAndCount } = sourceOf(store);
+    const busy: ListingSource = {
+      list: (page) => compactAll(store).then(() => list(page)),
+      listAndCount: (page) => compactAll(store).then(() => listAndCount(page)),
     };
-    const { value } = await listPages({ ...sourceOf(store), count }, { limit: 2 }).next();
-    assert.deepEqual(value?.items.map(({ key }) => decoder.decode(key)), ["k/b", "k/c"]);
+    let count = 0;
+    for await (const { items } of listPages(busy, { limit: 2 })) count += items.length;
+    assert.equal(count, KEYS.length);
   });
 
   it("finishes a stale listing if a later page reaches a node that is behind", async () => {

@@ -141,7 +141,10 @@ export class FakeCluster implements Cluster {
       const { revision } = await this.keyValue.put(key, String(value));
       return { type: "increment", value, revision, ...this.#applied() };
     },
-    count: (prefix, options) => Promise.resolve(this.#keysAfter(prefix, options?.after).length),
+    listAndCount: async (prefix, options) => ({
+      ...await this.keyValue.list(prefix, options),
+      count: this.#keysAfter(prefix, options?.after).length,
+    }),
     list: async (prefix, options) => {
       const { revision = this.revision } = options ?? {};
       if (revision !== this.revision) return await this.#storeClient.list(prefix, options);

@@ -7,6 +7,7 @@
 import { keyHistory } from "../../../client/key_value/key_history.ts";
 import type { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { LeaseNotFoundError } from "../../../client/key_value/key_value_response.ts";
+import type { ListOptions } from "../../../client/key_value/listing.ts";
 import { listLevel } from "../../../client/key_value/list_level.ts";
 import type { RequestOptions } from "../../../client/proposer.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
@@ -33,7 +34,10 @@ export async function listKeyLevel(
   { prefix, after }: Readonly<Record<"prefix" | "after", Uint8Array>>,
 ): Promise<LiveLevel> {
   const listing = { ...options, after, limit: LEVEL_ENTRIES, withValues: false };
-  const { entries, more } = await listLevel(store, prefix, listing);
+  // The page must also load if the history is too short to hold one revision for all requests.
+  const list = (keys: Uint8Array, { revision: _revision, ...page }: ListOptions) =>
+    store.list(keys, page);
+  const { entries, more } = await listLevel({ list }, prefix, listing);
   const start = lastSegmentStart(prefix);
   return {
     trail: names.breadcrumbs(prefix),

@@ -1,6 +1,5 @@
 /** `raft ls`: lists keys in byte order, page by page. */
 import { RevisionCompactedError } from "../../../base/errors.ts";
-import { LIST_TRIES } from "../../../base/limits.ts";
 import type { KvListResult } from "../../../core/wire/messages/kv_messages.ts";
 import {
   itemsBytes,
@@ -24,6 +23,9 @@ import { pageOptions, revisionSetting } from "../key_value_requests.ts";
 import { commandHint, flagWithValue } from "../line/suggested_command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { KeyPattern } from "./key_pattern.ts";
+
+/** How often a listing starts if its revision is compacted before the first output. */
+const LIST_TRIES = 3;
 
 interface ListFlags {
   readonly prefix: string;
@@ -90,7 +92,7 @@ async function* readPages(
   const withTimeout = (page: ListOptions): ListOptions => ({ ...pageOptions(context), ...page });
   const source: ListingSource = {
     list: (page) => keyValue.list(prefix, withTimeout(page)),
-    count: (page) => keyValue.count(prefix, withTimeout(page)),
+    listAndCount: (page) => keyValue.listAndCount(prefix, withTimeout(page)),
     isNamesOnly,
   };
   const matching = (entries: readonly LevelEntry[]): LevelEntry[] =>

@@ -23,11 +23,14 @@ async function changingCluster(
   const cluster = new FakeCluster();
   const store = new KeyValueClient(cluster.leases);
   for (const key of [...KEYS, "z/job"]) await store.put(key, "");
-  let pageCount = 0;
-  cluster.keyValue.count = (prefix, options) => store.count(prefix, options);
+  let isChanged = false;
+  cluster.keyValue.listAndCount = (prefix, options) =>
+    store.listAndCount(prefix, { ...options, limit: 2 });
   cluster.keyValue.list = async (prefix, options) => {
-    pageCount += 1;
-    if (pageCount === 2) await change(store);
+    if (options?.revision !== undefined && !isChanged) {
+      isChanged = true;
+      await change(store);
+    }
     return await store.list(prefix, { ...options, limit: 2 });
   };
   return cluster;
@@ -137,11 +140,13 @@ describe("raft ls", () => {
   });
 
   it("stops fetching pages silently if standard output is closed", async () => {
-    const cluster = await clusterOf(KEYS);
+    const cluster = await clusterOf([..."abcdefghijklmnopqrstuvwxyz"]);
     const host = new FakeHost();
-    cluster.onAsk = (count) => host.standardOutput.readerIsGone = count === 1;
+    cluster.onAsk = (count) => host.standardOutput.readerIsGone = count >= 1;
     const { errors, exit } = await runLine("ls", { cluster, host });
-    assert.deepEqual([cluster.asked.length, errors, exit], [2, "", 0]);
+    assert.deepEqual([errors, exit], ["", 0]);
+    // The first page is read twice, and pages that are read ahead may already be in transit.
+    assert.ok(cluster.asked.length <= 4, `${cluster.asked.length} requests`);
   });
 
   it("applies the default timeout per page, but --timeout to the whole list", async () => {
@@ -154,8 +159,8 @@ describe("raft ls", () => {
         return Math.round(timeoutMs / 1000);
       });
     await runVirtualLine("ls", { cluster, host });
-    assert.deepEqual(timeouts(), [5, 5, 5]);
-    await runVirtualLine("ls -t 10s", { cluster, host });
-    assert.deepEqual(timeouts(), [10, 6, 2]);
+    assert.deepEqual(timeouts(), [5, 5, 5, 5]);
+    await runVirtualLine("ls -t 14s", { cluster, host });
+    assert.deepEqual(timeouts(), [14, 10, 6, 2]);
   });
 });
