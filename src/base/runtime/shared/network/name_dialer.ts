@@ -106,8 +106,7 @@ export class NameDialer {
           resolve(stream);
         }, (error) => {
           inFlight -= 1;
-          // Prefer another address's error to a local one, such as missing IPv6 support.
-          if (failure === null || !NO_ROUTE_CODES.includes(systemErrorCode(error))) failure = error;
+          if (failure === null || isMoreInformative(error, failure)) failure = error;
           if (inFlight === 0 && next === addresses.length) reject(failure);
           else dialNext();
         });
@@ -127,6 +126,15 @@ export class NameDialer {
       this.#lastGoodAddresses.delete(oldest);
     }
   }
+}
+
+/**
+ * Compares the errors of two addresses of one host. A TLS error proves that the host has responded.
+ * A local error, such as missing IPv6 support, proves nothing.
+ */
+function isMoreInformative(error: unknown, earlier: unknown): boolean {
+  const hasResponded = earlier instanceof NetworkError && earlier.code.startsWith("ETLS");
+  return !hasResponded && !NO_ROUTE_CODES.includes(systemErrorCode(error));
 }
 
 class NameError extends Error {}
