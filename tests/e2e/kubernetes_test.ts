@@ -6,10 +6,12 @@
  * address and port of each scheduled pod, which discovery rereads like a DNS name.
  */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
 import { parseDuration } from "../../src/core/config/units.ts";
+import { newSecret } from "../../src/core/transport/cluster_secret.ts";
 import { sliceOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
@@ -41,6 +43,10 @@ const scaledOrdinals = Array.from({ length: 5 }, (_, at) => at + set.spec.ordina
 
 const DOMAIN = `${service.metadata.name}.${NAMESPACE}.svc`;
 
+function mountOf(volume: string): Json {
+  return container.volumeMounts.find(({ name }: Json) => name === volume);
+}
+
 function portNamed(name: string): number {
   return container.ports.find((port: Json) => port.name === name).containerPort;
 }
@@ -48,7 +54,9 @@ function portNamed(name: string): number {
 /** The variables in the manifest of version 0.2.0, which gives each pod its id. */
 const NUMBERED_ENV: readonly Json[] = [
   ...container.env.filter(({ name }: Json) =>
-    ["NAMESPACE", "DOMAIN", "RAFT_LISTEN", "RAFT_HTTP", "RAFT_DATA"].includes(name)
+    ["NAMESPACE", "DOMAIN", "RAFT_LISTEN", "RAFT_HTTP", "RAFT_DATA", "RAFT_SECRET_FILE"].includes(
+      name,
+    )
   ),
   {
     name: "RAFT_ID",
@@ -64,6 +72,23 @@ const LISTED_ENV: readonly Json[] = container.env.map((variable: Json) =>
     ? { name: "RAFT_FIND", value: ordinals.map((n) => `raft-${n}.$(DOMAIN):7238`).join(",") }
     : variable
 );
+
+/** The variables of an installation without a secret. */
+const PLAINTEXT_ENV: readonly Json[] = container.env
+  .filter(({ name }: Json) => name !== "RAFT_SECRET_FILE");
+
+/** Returns the value of RAFT_EXPECT with which the container's command runs `raft start`. */
+function expectOf(variables: Record<string, string>): string {
+  const [shell, flag, script, ...rest] = container.command;
+  const printing = script.replace('exec raft "$@"', 'echo "$@" "$RAFT_EXPECT"');
+  const words = [flag, printing, ...rest, ...container.args];
+  const env = { POD: "raft-1", RAFT_VOTERS: "3", ...variables };
+  const [command, expect] = execFileSync(`/bin/${shell}`, words, { env, encoding: "utf8" })
+    .trimEnd()
+    .split(" ");
+  assert.equal(command, "start");
+  return expect ?? "";
+}
 
 /** Expands a pod's variables as the kubelet does. */
 function variablesOf(ordinal: number, env: readonly Json[]): Record<string, string> {
@@ -93,6 +118,12 @@ class Pods {
 
   private constructor(ports: readonly number[]) {
     this.#ports = ports;
+    writeFileSync(this.tls.secretFile, newSecret());
+  }
+
+  /** The file of the Secret. */
+  get tls(): { readonly secretFile: string } {
+    return { secretFile: this.bench.path("secret") };
   }
 
   static async create(): Promise<Pods> {
@@ -117,17 +148,30 @@ class Pods {
     this.#publish();
   }
 
+  /** Starts a pod without waiting for it. */
+  launch(ordinal: number): OwnProcess {
+    this.schedule(ordinal);
+    const variables = this.#variables(ordinal);
+    const pod = this.bench.start(`${ordinal}`, [], {
+      ...variables,
+      RAFT_EXPECT: expectOf(variables),
+    });
+    this.#running.set(ordinal, pod);
+    return pod;
+  }
+
+  readiness(ordinal: number): Promise<number | null> {
+    return this.#probe(ordinal, container.readinessProbe);
+  }
+
   /** Starts a pod, and waits until it is ready. */
   async start(ordinal: number): Promise<void> {
-    assert.deepEqual(container.args, ["start"]);
-    this.schedule(ordinal);
-    const pod = this.bench.start(`${ordinal}`, [], this.#variables(ordinal));
-    this.#running.set(ordinal, pod);
+    const pod = this.launch(ordinal);
     await eventually({
       what: `pod ${ordinal} to be ready`,
       look: async () => {
         assert.ok(pod.isRunning, this.bench.log(`${ordinal}`));
-        const status = await this.#probe(ordinal, container.readinessProbe);
+        const status = await this.readiness(ordinal);
         assert.ok([null, 200, 503].includes(status), `the probe returned ${status}`);
         return status === 200 || null;
       },
@@ -183,7 +227,8 @@ class Pods {
       }
       const here = value
         .replace(podName, (_, pod, port) => this.name(Number(pod), Number(port)))
-        .replace(/^0\.0\.0\.0:(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
+        .replace(/^(?:0\.0\.0\.0|\[::\]):(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
+        .replace(mountOf("secret").mountPath, this.bench.folder)
         .replace(container.volumeMounts[0].mountPath, this.bench.path(`volume-${ordinal}`));
       // The pod must not use any address or path outside this test.
       if (name.startsWith("RAFT_")) {
@@ -234,8 +279,16 @@ describe("the Kubernetes manifests", () => {
 
   it("give the read-only container a writable directory for temporary files", () => {
     const mount = container.volumeMounts.find(({ mountPath }: Json) => mountPath === "/tmp");
-    const volume = set.spec.template.spec.volumes?.find(({ name }: Json) => name === mount?.name);
-    assert.deepEqual([volume?.emptyDir, mount?.readOnly], [{}, undefined]);
+    assert.deepEqual([mount?.name, mount?.readOnly], ["data", undefined]);
+  });
+
+  it("have no emptyDir volume, which would make kubectl drain refuse the pods", () => {
+    assert.deepEqual(set.spec.template.spec.volumes.filter(({ emptyDir }: Json) => emptyDir), []);
+  });
+
+  it("limit the memory, and accept probes over IPv6", () => {
+    assert.equal(container.resources.limits.memory, container.resources.requests.memory);
+    assert.match(variablesOf(1, container.env)["RAFT_HTTP"]!, /^\[::\]:/);
   });
 
   it("allow every DNS name of the SQL Service", () => {
@@ -256,7 +309,7 @@ describe("the Kubernetes manifests", () => {
     it(name, { timeout: TEST_TIMEOUT_MS }, async () => {
       const pods = await Pods.create();
       const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
-      const client = new RaftClient({ endpoints, timeoutMs: WAIT_MAX_MS });
+      const client = new RaftClient({ endpoints, tls: pods.tls, timeoutMs: WAIT_MAX_MS });
       try {
         pods.env = first;
         for (const ordinal of ordinals) await pods.start(ordinal);
@@ -288,12 +341,80 @@ describe("the Kubernetes manifests", () => {
     });
   }
 
+  it("keep a pod with a secret unready while the other pods have none", {
+    timeout: TEST_TIMEOUT_MS,
+  }, async () => {
+    const pods = await Pods.create();
+    const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft"))).join();
+    try {
+      pods.env = PLAINTEXT_ENV;
+      for (const ordinal of ordinals) await pods.start(ordinal);
+      const wait = ["wait", "healthy", "--voters", "3", "-e", endpoints, "-t", "2m"];
+      assertExit(await runRaft(wait, { environment: plainVariables }), 0);
+      await pods.stop(3);
+      rmSync(pods.bench.path("3.log"));
+      pods.env = container.env;
+      pods.launch(3);
+      // Without the mismatch, the node would be ready after three election timeouts.
+      let failedAtMs = Infinity;
+      const look = async () => {
+        const log = pods.bench.log("3");
+        assert.notEqual(await pods.readiness(3), 200, log);
+        if (log.includes("Connection to a peer failed")) {
+          failedAtMs = Math.min(failedAtMs, performance.now());
+        }
+        return performance.now() - failedAtMs > 4_000 || null;
+      };
+      await eventually({ what: "the pod to fail for four election timeouts", look });
+
+      await pods.kill(3);
+      pods.env = [...container.env, { name: "RAFT_TLS_OPTIONAL", value: "true" }];
+      await pods.start(3);
+    } finally {
+      await pods.bench.dispose();
+    }
+  });
+
+  it("create no cluster from added pods while one of the first three is Pending", {
+    timeout: TEST_TIMEOUT_MS,
+  }, async () => {
+    const pods = await Pods.create();
+    const endpoints = [pods.address(1, portNamed("raft"))];
+    const client = new RaftClient({ endpoints, tls: pods.tls, timeoutMs: WAIT_MAX_MS });
+    try {
+      const running = [1, 2, 4, 5];
+      for (const ordinal of running) pods.schedule(ordinal);
+      await Promise.all(running.map((ordinal) => pods.start(ordinal)));
+      const look = () => pods.bench.log("1").includes("too_few_nodes") || null;
+      await eventually({ what: "pod 1 to wait for a third initial member", look });
+      await pods.start(3);
+      const members = await eventually({
+        what: "all pods to join",
+        look: async () => {
+          const { members } = await client.members();
+          return members.length === scaledOrdinals.length ? members : null;
+        },
+      });
+      assert.deepEqual(
+        new Set(members.filter(({ id }) => id <= 3).map(({ address }) => address)),
+        new Set(ordinals.map((ordinal) => pods.name(ordinal))),
+      );
+    } finally {
+      client.close();
+      await pods.bench.dispose();
+    }
+  });
+
   it("create no second cluster while a pod that was added by scaling may hold data", {
     timeout: TEST_TIMEOUT_MS,
   }, async () => {
     const pods = await Pods.create();
     const addressOf = (ordinal: number): string => pods.address(ordinal, portNamed("raft"));
-    const client = new RaftClient({ endpoints: ordinals.map(addressOf), timeoutMs: WAIT_MAX_MS });
+    const client = new RaftClient({
+      endpoints: ordinals.map(addressOf),
+      tls: pods.tls,
+      timeoutMs: WAIT_MAX_MS,
+    });
     try {
       for (const ordinal of ordinals) await pods.start(ordinal);
       await new KeyValueClient(client).put("order", "paid");

@@ -4,18 +4,21 @@ import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage, request } from "node:http";
+import { createServer, type IncomingMessage } from "node:http";
+import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { VALUE_BYTES_MAX } from "../../src/base/limits.ts";
+import { newSecret } from "../../src/core/transport/cluster_secret.ts";
 import { needsTool } from "../kit/tools.ts";
 import { parseEvents } from "../server/gateways/api/api_messages.ts";
+import { TestAuthority } from "./kit/certificates.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { OwnProcess } from "./kit/own_process.ts";
-import { cleanEnvironment, raftCommand } from "./kit/run_raft.ts";
+import { cleanEnvironment, raftCommand, runRaft } from "./kit/run_raft.ts";
 import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
 
@@ -29,7 +32,7 @@ interface Sent {
 /** `ports` has the API ports of the three nodes, and then the port of nginx. */
 function startNginx(folder: string, ports: readonly number[], path: string): OwnProcess {
   const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-  const site = text
+  const site = text.replaceAll("/etc/nginx/raft", folder)
     .replace(/10\.0\.0\.(\d):8238/g, (_, id) => `127.0.0.1:${ports[Math.min(id - 1, 3)]}`);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((name) => `${name}_temp_path ${name};`).join(" ");
@@ -51,6 +54,17 @@ it("serves the HTTP API through nginx with the guide's configuration", {
   const ports = await findFreePorts(7);
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   const peers = addresses.slice(4).map((address, at) => `${at + 1}=${address}`).join(",");
+  const environment = { ...plainVariables, RAFT_SECRET: newSecret() };
+  const print = async (...args: string[]) => (await runRaft(args, { environment })).stdout;
+  const bearer = (await print("tls", "token", "web", "--role", "writer", "-q")).trim();
+  const site = await (await TestAuthority.create()).issue({
+    name: HOST,
+    hosts: [HOST],
+    isForServers: true,
+  });
+  writeFileSync(join(folder, "ca.crt"), await print("secret", "ca"));
+  writeFileSync(join(folder, "site.crt"), site.certificate);
+  writeFileSync(join(folder, "site.key"), site.key);
   const nodes = [0, 1, 2].map((at) =>
     new OwnProcess({
       command: [
@@ -59,7 +73,7 @@ it("serves the HTTP API through nginx with the guide's configuration", {
         ...["--api", addresses[at]!, "--api-allow-host", HOST],
       ],
       logPath: join(folder, `${at}.log`),
-      environment: { ...cleanEnvironment(), ...plainVariables },
+      environment: { ...cleanEnvironment(), ...environment },
     })
   );
   const nginx = startNginx(folder, ports, "ops/nginx_api.conf");
@@ -67,8 +81,9 @@ it("serves the HTTP API through nginx with the guide's configuration", {
   /** Unlike `fetch`, this neither normalizes the path nor decompresses the body. */
   async function open(line: string, { headers, body }: Sent = {}): Promise<IncomingMessage> {
     const [method, path] = line.split(" ");
-    const to = { host: "127.0.0.1", port: ports[3], agent: false };
-    const sent = request({ ...to, method, path, headers: { host: HOST, ...headers } });
+    const to = { host: "127.0.0.1", port: ports[3], agent: false, ca: site.ca, servername: HOST };
+    const own = { host: HOST, authorization: `Bearer ${bearer}` };
+    const sent = request({ ...to, method, path, headers: { ...own, ...headers } });
     return (await once(sent.end(body), "response"))[0];
   }
 
@@ -114,7 +129,7 @@ it("serves the HTTP API through nginx with the guide's configuration", {
 
   try {
     await untilHealthy();
-    assert.equal((await send("GET /v1/kv", { headers: { host: "other.example" } })).status, 403);
+    assert.equal((await send("GET /v1/kv", { headers: { authorization: "" } })).status, 401);
 
     const gzip = { "accept-encoding": "gzip" };
     const large = randomBytes(VALUE_BYTES_MAX);
@@ -182,6 +197,7 @@ it("serves SQL through nginx with the guide's configuration, and never resends a
     await cluster.start();
     const stream = new HranaStream(() => url);
     await eventually({ what: "nginx", look: () => stream.execute("SELECT 1").catch(() => null) });
+    assert.equal((await fetch(`${url}/health`)).headers.get("connection"), "close");
     const large = `INSERT INTO t VALUES ('${"x".repeat(2 * 2 ** 20)}')`;
     for (const sql of ["CREATE TABLE t (a)", "BEGIN", large, "COMMIT"]) await stream.execute(sql);
 
