@@ -94,8 +94,8 @@ export type RunLine = (
     readonly signal?: AbortSignal;
     /** Default: the catalogue of the calling command. */
     readonly catalogue?: Catalogue;
-    /** Default values for global flags, keyed by their property names. */
-    readonly flags?: Readonly<Record<string, string>>;
+    /** Default values for global flags, keyed by their property names. Null unsets a setting. */
+    readonly flags?: Readonly<Record<string, string | null>>;
   },
 ) => Promise<LineOutcome>;
 

@@ -60,6 +60,7 @@ export function readVariable(
 
 function resolveField(field: SettingField, sources: SettingSources): ResolvedField {
   const flag = sources.flags[field.key];
+  if (flag === null) return { field, raw: undefined, source: "unset" };
   if (flag !== undefined) return { field, raw: flag, source: "flag" };
   const { environment: name, isVerbatim = false } = field;
   const variable = name === null ? undefined : readVariable(sources.environment, name);

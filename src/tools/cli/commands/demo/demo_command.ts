@@ -18,7 +18,8 @@ import type { HostProcess, SignalName } from "../../../../base/runtime/process.t
 import type { Address } from "../../../../base/types.ts";
 import { connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
-import { makeDemoCertificates } from "./demo_certificates.ts";
+import { newSecret } from "../../../../core/transport/cluster_secret.ts";
+import { createKeyFile } from "../../key_file_writer.ts";
 import { DemoWatchdog } from "./demo_guard.ts";
 import { openDemoPage, pageLines } from "./demo_page.ts";
 import { runTour } from "./demo_tour.ts";
@@ -57,7 +58,8 @@ const demoSettings = settings({
       "failure; - reads them from standard input",
   })),
   tls: toggle({
-    summary: "Use TLS with generated certificates; also enabled if RAFT_TLS_DIR is set",
+    summary:
+      "Secure the cluster with a new secret; also enabled if a secret or RAFT_TLS_DIR is set",
   }),
   headless: toggle({ summary: "Exit after the tour; the exit code is non-zero if a step failed" }),
 });
@@ -95,7 +97,7 @@ async function withNodeLogs(error: unknown, cluster: LocalCluster): Promise<unkn
 interface DemoSetup {
   readonly cluster: LocalCluster;
   readonly spareAddress: Address;
-  readonly tlsDir: string | undefined;
+  readonly secretFile: string | undefined;
 }
 
 /** Cleanup steps, which run in reverse order when the demo ends. */
@@ -124,19 +126,18 @@ async function setUpDemo(
   const guard = host.isPosix ? new DemoWatchdog(host, keep === undefined ? directory : null) : null;
   undo.push(() => guard?.disarm());
   const isSecured = tls || tlsFilesOf(globals) !== undefined;
-  const certificates = isSecured ? `${directory}/tls` : undefined;
+  const secretFile = isSecured ? files.absolutePath(`${directory}/secret`) : undefined;
   const onStart = (pids: readonly number[]): void => guard?.watch(pids);
-  const config = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
+  const config = { host, runtime, directory, addresses, hasWitness, secretFile, onStart };
   const cluster = new LocalCluster(config);
   // On a forced exit, the cluster's exit hook must kill the nodes before this hook removes their
   // files.
   undo.push(host.onExit(remove), () => cluster.stop());
-  const tlsDir = certificates === undefined ? undefined : await makeDemoCertificates(files, {
-    path: certificates,
-    nodeCount: nodes + 1,
-    nowMs: runtime.clock.wallMs(),
-  });
-  return { cluster, spareAddress, tlsDir };
+  if (secretFile !== undefined) {
+    const why = "it belongs to an earlier demo";
+    await createKeyFile(runtime.files, secretFile, { text: `${newSecret()}\n`, why });
+  }
+  return { cluster, spareAddress, secretFile };
 }
 
 /**
@@ -144,7 +145,7 @@ async function setUpDemo(
  */
 async function runDemo(
   context: CommandContext,
-  { cluster, spareAddress, tlsDir, headless, lines, signaled }: DemoSetup & {
+  { cluster, spareAddress, secretFile, headless, lines, signaled }: DemoSetup & {
     readonly headless: boolean;
     readonly lines: ScriptLines | null;
     readonly signaled: Promise<SignalName>;
@@ -154,7 +155,7 @@ async function runDemo(
   const { host } = context;
   const runtime = await context.runtime();
   const { endpoints, nodes } = cluster;
-  const tls = tlsDir === undefined ? undefined : { directory: tlsDir };
+  const tls = secretFile === undefined ? undefined : { secretFile };
   const client = await connectCluster({ runtime, endpoints, tls });
   undo.push(() => client.close());
   const page = headless ? null : await openDemoPage(runtime, { client, firstNode: endpoints[0]! });
@@ -186,7 +187,7 @@ async function runDemo(
     steps: steps.map((step) => ({ ...step })),
     ...(page === null ? {} : { page: page.link }),
   };
-  const shell = { context, ...setup, tlsDir, page };
+  const shell = { context, ...setup, secretFile, page };
   if (lines !== null) {
     const exit = await Promise.race([stopped, runScript(shell, lines), died]);
     if (headless || exit !== 0) return { document: { exit }, exit, isPrinted: true };

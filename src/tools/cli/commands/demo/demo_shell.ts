@@ -23,7 +23,7 @@ export interface DemoShellOptions {
   readonly cluster: ConnectedCluster;
   /** Free address for the node that the tour adds. */
   readonly spareAddress: Address;
-  readonly tlsDir: string | undefined;
+  readonly secretFile: string | undefined;
   /** Null with `--headless`. */
   readonly page: ClusterPages | null;
 }
@@ -37,7 +37,7 @@ const OUTAGE_EXITS: readonly number[] = [
 ];
 
 async function demoContext(
-  { context, nodes, cluster, spareAddress, tlsDir, page }: DemoShellOptions,
+  { context, nodes, cluster, spareAddress, secretFile, page }: DemoShellOptions,
 ): Promise<CommandContext> {
   const env = { nodes, cluster, spareAddress, page, runtime: await context.runtime() };
   const catalogue = [...context.catalogue, ...demoCatalogue(env, context.host)];
@@ -52,7 +52,9 @@ async function demoContext(
         flags: {
           endpoints: nodes.endpoints.join(","),
           cluster: DEMO_CLUSTER,
-          ...(tlsDir === undefined ? {} : { tlsDir }),
+          secretFile: secretFile ?? null,
+          // The user's certificate is for another cluster, and would override the demo's secret.
+          ...{ tlsDir: null, tlsCa: null, tlsCert: null, tlsKey: null, tlsRevoked: null },
         },
       });
       // The command's own advice assumes a real outage, so also list the injected faults.
@@ -119,14 +121,15 @@ export async function openPrompt(
 }
 
 export function usageHints(options: DemoShellOptions): string[] {
-  const { context: { style, host }, nodes, tlsDir } = options;
+  const { context: { style, host, globals }, nodes, secretFile } = options;
   const setVariable = (name: string, value: string): string =>
     host.isPosix ? `export ${name}=${value}` : `$env:${name} = "${value}"`;
   const endpoints = nodes.endpoints.join(",");
   const isDefault = nodes.endpoints[0] === "127.0.0.1:7238";
   const commands = [
     ...(isDefault ? [] : [setVariable("RAFT_ENDPOINTS", endpoints)]),
-    ...(tlsDir === undefined ? [] : [setVariable("RAFT_TLS_DIR", tlsDir)]),
+    ...(secretFile === undefined ? [] : [setVariable("RAFT_SECRET_FILE", secretFile)]),
+    ...(globals.tlsDir === undefined ? [] : [setVariable("RAFT_TLS_DIR", "")]),
     "raft get greeting",
     "raft put color green",
     "raft status",

@@ -15,7 +15,6 @@ import type { ChildProcess, HostProcess } from "../../../../base/runtime/process
 import { listenError, NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { nodeTlsDirectory } from "./demo_certificates.ts";
 import { blockCommand } from "./control_channel.ts";
 
 export const DEMO_CLUSTER = "demo";
@@ -45,7 +44,7 @@ export interface LocalClusterOptions {
   readonly addresses: readonly Address[];
   /** True if the last address belongs to a witness. Default: false. */
   readonly hasWitness?: boolean;
-  readonly certificates?: string | undefined;
+  readonly secretFile?: string | undefined;
   /** Called each time a node starts, with the process ids of all running nodes. */
   readonly onStart?: (pids: readonly number[]) => void;
 }
@@ -118,7 +117,7 @@ export class LocalCluster {
   start(id: NodeId): void {
     if (this.#isStopped) throw new Error(`Cannot start node ${id}: the cluster was stopped`);
     assert(!this.#children.has(id), () => `node ${id} is already running`);
-    const { host, certificates } = this.#options;
+    const { host, secretFile } = this.#options;
     const node = this.#node(id);
     const child = host.spawn({
       command: [
@@ -126,7 +125,7 @@ export class LocalCluster {
         ...["start", "--id", String(id), "--data", node.dataPath],
         ...["--listen", node.address, ...node.formation, "--cluster", DEMO_CLUSTER],
         ...["--log-format", "text", "--stop-with-input"],
-        ...certificates === undefined ? [] : ["--tls-dir", nodeTlsDirectory(certificates, id)],
+        ...secretFile === undefined ? [] : ["--secret-file", secretFile],
       ],
       environment: nodeEnvironment(host.environment),
       logPath: node.logPath,
