@@ -412,6 +412,16 @@ struct StatusAnswer {
 
   rolledBack @52 :List(Storage.MemberId);
   # Set by the leader: the members that have lost entries which they had acknowledged.
+
+  secret @53 :SecretStatus;
+  # Null unless the node has a cluster secret.
+}
+
+struct SecretStatus {
+  # The source of a node's secret, for the start commands that clients suggest.
+
+  file @0 :Text;
+  # The path in --secret-file. Empty if the node has received the secret in another way.
 }
 
 struct ArchiveStatus {

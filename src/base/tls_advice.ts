@@ -9,8 +9,10 @@ export const TLS_PLACEHOLDER: readonly string[] = ["--tls-dir", "TLS_DIR"];
 
 export const SECRET_FILE_FLAG = "--secret-file";
 
-/** The flags to suggest if the node has a secret, but no known file contains it. */
-export const SECRET_PLACEHOLDER: readonly string[] = [SECRET_FILE_FLAG, "SECRET_FILE"];
+const UNKNOWN_SECRET_FILE = "SECRET_FILE";
+
+/** Stands for a secret that no known file contains, such as the one in RAFT_SECRET. */
+export const SECRET_PLACEHOLDER: readonly string[] = [SECRET_FILE_FLAG, UNKNOWN_SECRET_FILE];
 
 export const TLS_OPTIONAL_FLAG = "--tls-optional";
 
@@ -19,11 +21,34 @@ export function flagsText(flags: readonly string[]): string {
   return flags.map((flag) => ` ${shellQuote(flag)}`).join("");
 }
 
+/** Like `flagsText`, but for a complete command, which reads a secret without a file from RAFT_SECRET. */
+export function startFlagsText(flags: readonly string[]): string {
+  return flagsText(withSecretFile(flags, null));
+}
+
+/** Replaces the placeholder of a secret by the flag for `file`, or removes it if `file` is null. */
+export function withSecretFile(flags: readonly string[], file: string | null): readonly string[] {
+  if (secretFileIn(flags) !== UNKNOWN_SECRET_FILE) return flags;
+  const replacement = file === null ? [] : [SECRET_FILE_FLAG, file];
+  return flags.toSpliced(flags.indexOf(SECRET_FILE_FLAG), 2, ...replacement);
+}
+
+/** Returns the value of `--secret-file`, or an empty string. */
+export function secretFileIn(flags: readonly string[]): string {
+  return flags.find((_, at) => flags[at - 1] === SECRET_FILE_FLAG) ?? "";
+}
+
+/** Returns the flags for a node of a cluster with TLS. `secret` is from the status of a member. */
+export function credentialFlags(secret: { readonly file: string } | undefined): readonly string[] {
+  if (secret === undefined) return TLS_PLACEHOLDER;
+  return secret.file === "" ? SECRET_PLACEHOLDER : [SECRET_FILE_FLAG, secret.file];
+}
+
 /** Appends `flags` if `text` ends with a start command that has no TLS flag. */
-export function withTlsFlags(text: string, flags: readonly string[] = TLS_PLACEHOLDER): string {
+export function withTlsFlags(text: string, flags: readonly string[]): string {
   const id = START_COMMAND.exec(text)?.[1];
   if (id === undefined || / --(?:tls-|secret-file)/.test(text)) return text;
-  return text + flagsText(tlsFlagsFor(id, flags));
+  return text + startFlagsText(tlsFlagsFor(id, flags));
 }
 
 /** Returns the flags of `raft start` that select this kind of store. Only SQL needs any. */

@@ -2,7 +2,7 @@
 import { cliOnlyAdvice, shellQuote, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
-import { flagsText } from "../../base/tls_advice.ts";
+import { flagsText, secretFileIn, withSecretFile } from "../../base/tls_advice.ts";
 
 interface SourceNode {
   readonly nodeId: NodeId;
@@ -57,18 +57,29 @@ export function saveCopySteps(
     ? ""
     : ", except a custom --state-machine";
   const hasTls = flags.some((flag) => flag.startsWith("--tls-"));
+  // `env -i` hides RAFT_SECRET, and as an argument of `env` it would appear in the process list.
+  const temporary = `${copyPath}.secret`;
+  const copyFlags = withSecretFile(flags, temporary);
+  const secretFile = secretFileIn(copyFlags);
+  const needsFile = secretFile === temporary;
+  const saveSecret = cliOnlyAdvice(
+    "save the cluster secret in a private file",
+    `(umask 077 && printenv RAFT_SECRET > ${shellQuote(temporary)})`,
+  );
+  const secretFlag = secretFile === "" ? "" : ` --secret-file ${shellQuote(secretFile)}`;
   return [
+    ...needsFile ? [saveSecret] : [],
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
     // Without the pause, it would run the effects that the cluster runs after it has resumed.
     cliOnlyAdvice(
       `start the copy without the node's other settings${machine}`,
-      `env -i PATH="$PATH" raft start ${copy} --pause-effects${flagsText(flags)}`,
+      `env -i PATH="$PATH" raft start ${copy} --pause-effects${flagsText(copyFlags)}`,
     ),
     cliOnlyAdvice(
       `save its data${hasTls ? ", using your client certificate" : ""}`,
-      `raft snapshot save FILE -e ${COPY_ADDRESS}`,
+      `raft snapshot save FILE -e ${COPY_ADDRESS}${secretFlag}`,
     ),
-    `stop the copy, and start node ${nodeId} again`,
+    `stop the copy, ${needsFile ? "delete the secret's file, " : ""}and start node ${nodeId} again`,
   ];
 }
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
+import { credentialFlags, withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import { nodeStatusFromWire, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
@@ -48,6 +48,8 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   // Only a node with TLS reports a revocation list.
   const usesTls = state.statuses.some(({ revocations }) => revocations !== undefined);
+  const secret = state.statuses.find((status) => status.secret !== undefined)?.secret;
+  const tlsFlags = usesTls ? credentialFlags(secret) : [];
   const runsSql = state.statuses.some((status) => status.runsSql);
   const isOutage = blockers.some(({ code }) => OUTAGES.includes(code));
   const isDegraded = findings.some(({ severity }) => severity !== "info");
@@ -56,19 +58,19 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
     canWrite: blockers.length === 0 &&
       !findings.some(({ code }) => code === "store_full" || code === "sql_unavailable"),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
-    findings: findings.map((found) => withClusterFlags(found, { usesTls, runsSql })),
+    findings: findings.map((found) => withClusterFlags(found, { tlsFlags, runsSql })),
   };
 }
 
 /** Adds the cluster's flags to the start commands of a finding. */
 function withClusterFlags(
   found: HealthFinding,
-  { usesTls, runsSql }: { readonly usesTls: boolean; readonly runsSql: boolean },
+  { tlsFlags, runsSql }: { readonly tlsFlags: readonly string[]; readonly runsSql: boolean },
 ): HealthFinding {
   const actions = found.actions.map((one) => {
     if (!one.command) return one;
     const command = runsSql ? withSqlStore(one.command) : one.command;
-    return { ...one, command: usesTls ? withTlsFlags(command) : command };
+    return { ...one, command: withTlsFlags(command, tlsFlags) };
   });
   return { ...found, actions };
 }

@@ -7,7 +7,12 @@ import {
   type Words,
 } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import { flagsText, rescueCopyFlags, SECRET_FILE_FLAG } from "../../base/tls_advice.ts";
+import {
+  flagsText,
+  rescueCopyFlags,
+  SECRET_FILE_FLAG,
+  startFlagsText,
+} from "../../base/tls_advice.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
@@ -127,7 +132,7 @@ export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan 
  * second cluster.
  */
 export function justStartFix(path: string, id: NodeId, flags: readonly string[]): string {
-  const rest = flagsText([...rescueCopyFlags(path), ...flags]);
+  const rest = startFlagsText([...rescueCopyFlags(path), ...flags]);
   return `start it: raft start --id ${id} --data ${shellQuote(path)}${rest}`;
 }
 

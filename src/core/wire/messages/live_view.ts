@@ -30,6 +30,7 @@ export interface LiveStatus extends CopiedFields {
   /** The other members to which this member is connected. */
   readonly reaches: readonly NodeId[];
   readonly usesTls?: true;
+  readonly secret?: NodeStatus["secret"];
   readonly runsSql?: true;
 }
 
@@ -39,6 +40,7 @@ export function liveStatusOf(status: NodeStatus): LiveStatus {
   return {
     ...Object.fromEntries(COPIED_FIELDS.map((name) => [name, status[name]])) as CopiedFields,
     ...(status.revocations && { usesTls: true }),
+    ...(status.secret && { secret: status.secret }),
     ...(status.runsSql && { runsSql: true }),
     leaderId: leader?.id ?? 0,
     reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),

@@ -57,7 +57,7 @@ export async function emptyStartSettings(
     listen: port.address,
     data: await freePath(deps, id),
     flags: commandLine?.flags ?? [],
-    needsCertificate: port.certificate !== null && id !== nodeId,
+    needsCertificate: port.certificate?.isFromSecret === false && id !== nodeId,
   };
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { secretFileIn } from "../../../base/tls_advice.ts";
 import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
@@ -180,7 +181,10 @@ function commonFields(deps: Deps) {
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
   const list = port.certificate && { revocations: port.certificate.revocations };
   const store = hasDatabase(options.stateMachine) && { runsSql: true };
-  return { nodeId, clusterId, clusterName, ...program, ...list, ...store, uptimeMs, wallTimeMs };
+  const file = secretFileIn(options.commandLine?.tlsFlags ?? []);
+  const secret = port.certificate?.isFromSecret === true && { secret: { file } };
+  const settings = { ...program, ...list, ...store, ...secret };
+  return { nodeId, clusterId, clusterName, ...settings, uptimeMs, wallTimeMs };
 }
 
 function roleName(core: ConsensusStatus): RaftStatus["role"] {

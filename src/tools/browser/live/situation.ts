@@ -12,7 +12,7 @@ import type {
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capitalize } from "../../incident/report/wording.ts";
 import { formatNodeIds } from "../parts/sentences.ts";
-import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
+import { credentialFlags, startFlagsText } from "../../../base/tls_advice.ts";
 
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.
@@ -108,7 +108,8 @@ function isForming({ members }: LiveView): boolean {
 function formingSituation({ members }: LiveView): ClusterSituation {
   const peers = members.filter(({ isVoter }) => isVoter)
     .map(({ id, address }) => `${id}=${address}`).join(",");
-  const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";
+  const secured = members.find(({ status }) => status?.usesTls)?.status;
+  const tls = secured ? startFlagsText(credentialFlags(secured.secret)) : "";
   const store = members.some(({ status }) => status?.runsSql) ? " --store sql" : "";
   const absent = members.filter(({ status }) => status === null);
   const missing = absent.length === 0

@@ -33,7 +33,7 @@ import { probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
-import { withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
+import { credentialFlags, withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
 import { COPY_SETTINGS_FIX } from "../../../base/advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
@@ -57,14 +57,15 @@ async function changeVote(
 
 function startCommand(
   context: CommandContext,
-  { clusterName, members, runsSql }: Membership,
+  { clusterName, members, runsSql, secret }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
 ): string {
   const join = members.filter((member) => member.id !== id).map((member) => member.address);
   const plain = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
   const command = runsSql ? withSqlStore(plain) : plain;
-  return context.connection.tls === undefined ? command : withTlsFlags(command);
+  const usesTls = context.connection.tls !== undefined || secret !== undefined;
+  return usesTls ? withTlsFlags(command, credentialFlags(secret)) : command;
 }
 
 function startNotes(command: string, isWitness: boolean): string[] {

@@ -37,7 +37,12 @@ import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, COPY_SETTINGS_FIX, tlsFlagsFor } from "../../../base/advice.ts";
-import { flagsText, isRescueCopy, rescueCopyFlags, storeFlags } from "../../../base/tls_advice.ts";
+import {
+  isRescueCopy,
+  rescueCopyFlags,
+  startFlagsText,
+  storeFlags,
+} from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
@@ -156,7 +161,7 @@ async function readStartFlags(context: CommandContext, path: string): Promise<st
 }
 
 function startCommand(id: NodeId, path: string, flags: readonly string[]): string {
-  const rest = flagsText([...rescueCopyFlags(path), ...flags]);
+  const rest = startFlagsText([...rescueCopyFlags(path), ...flags]);
   return `raft start --id ${id} --data ${shellPath(path)}${rest}`;
 }
 
@@ -332,7 +337,7 @@ function describeRecovery(
     `next: ${startCommand(id, data, flags)}`,
     "then, on other machines, with empty data directories: " +
     `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT` +
-    flagsText(tlsFlagsFor("N", flags)),
+    startFlagsText(tlsFlagsFor("N", flags)),
     COPY_SETTINGS_FIX,
     `if the nodes run with --find instead: ${SAME_COMMAND} on every machine; the other machines ` +
     "need empty data directories",

@@ -37,7 +37,7 @@ const commonStartFlags: Rows = [
   ["--bootstrap", "Create a single-node cluster"],
   ["--peers 1=H:P,2=H:P,…", "Create a cluster with these members"],
   ["--join HOST:PORT,…", "Join an existing cluster"],
-  ["--tls-dir DIR", "Enable mutual TLS with the certificates in DIR"],
+  ["--secret-file FILE", "The cluster's secret, or set RAFT_SECRET. Needed on a network address"],
   ["--backup DIR|URL", "Write scheduled backups to a shared directory or S3"],
   ["--http HOST:PORT", "Serve the web page, metrics and health checks"],
   ["--api HOST:PORT", "Serve the HTTP API, or libSQL clients with --store sql"],

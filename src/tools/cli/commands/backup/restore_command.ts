@@ -91,7 +91,7 @@ export const backupRestore = declareCommand({
     if (rivalIds.length > 0) warnings.push(notReplacedAdvice(destination.name, rivalIds));
     for (const message of warnings) context.warn(`warning: ${message}`);
     const { clusterName } = backup;
-    const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
+    const result = await restoredResult(context, { ...restored, id, data, clusterName });
     const time = new Date(backup.timeMs).toISOString();
     const reached = new Date(restored.reachedMs).toISOString();
     const known = oldAddresses.length === 0 ? "" : ` (last known: ${oldAddresses.join(", ")})`;

@@ -4,7 +4,7 @@
  * @module
  */
 import { cliText } from "../../../../base/advice.ts";
-import { TLS_PLACEHOLDER, withSqlStore } from "../../../../base/tls_advice.ts";
+import { credentialFlags, withSqlStore } from "../../../../base/tls_advice.ts";
 import { saveWholeLogFix } from "../../../../client/administration/snapshot_advice.ts";
 import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
@@ -31,9 +31,9 @@ export async function openDownload(
         `at ${lastIndex}. The node does not know whether the ` +
         "remaining entries are committed, so they may contain acknowledged writes",
     );
-    const flags = context.connection.tls === undefined ? [] : TLS_PLACEHOLDER;
-    const steps = saveWholeLogFix({ ...source, lastIndex, flags });
     const status = await cluster.status({ ...limits, endpoint: source.address }).catch(() => null);
+    const flags = context.connection.tls === undefined ? [] : credentialFlags(status?.secret);
+    const steps = saveWholeLogFix({ ...source, lastIndex, flags });
     for (const step of steps.map(cliText)) {
       context.warn(`fix: ${status?.runsSql ? withSqlStore(step) : step}`);
     }

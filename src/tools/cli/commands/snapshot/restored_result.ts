@@ -4,16 +4,22 @@
  * @module
  */
 import { COPY_SETTINGS_FIX, shellQuote } from "../../../../base/advice.ts";
-import { flagsText, storeFlags, TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
+import {
+  flagsText,
+  SECRET_PLACEHOLDER,
+  storeFlags,
+  TLS_PLACEHOLDER,
+} from "../../../../base/tls_advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
-import type { FileSystem } from "../../../../base/runtime/runtime.ts";
 import { isRootOwned } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { MachineKind, machineVersionOf, type NodeId } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
+import type { CommandContext } from "../../command.ts";
+import { flagsOfTls, hasCertificateFlag, secretSourceOf } from "../../tls_flags.ts";
 import { integer, optional } from "../../../../core/config/settings.ts";
 
 interface RestoredNode extends RestoredDirectory {
@@ -29,18 +35,29 @@ export const aboveSetting = optional(integer({
   min: 0,
 }));
 
+/** Returns the credential flags for the restored node. A snapshot records only whether it had TLS. */
+function credentialText({ globals, host }: CommandContext, usedTls: boolean): string {
+  if (hasCertificateFlag(globals)) return usedTls ? flagsText(TLS_PLACEHOLDER) : "";
+  const secret = secretSourceOf(globals);
+  if (secret !== undefined) return flagsText(flagsOfTls(secret, host.files));
+  return usedTls
+    ? `${flagsText(SECRET_PLACEHOLDER)}  # with your own CA:${flagsText(TLS_PLACEHOLDER)}`
+    : "";
+}
+
 export async function restoredResult(
-  files: FileSystem,
+  context: CommandContext,
   node: RestoredNode,
 ): Promise<{ document: JsonObject; text: string[]; notes: string[] }> {
   const { id, data, clusterName, from, index, revision, totalBytes, clusterId } = node;
   const { lastIncludedTerm: term } = from;
   const inTerm = index === from.lastIncludedIndex ? `, term ${term}` : "";
   const needs = machineVersionText(from.configuration);
+  const { files } = await context.runtime();
   const flag =
     (needs !== "" || node.machineKind === MachineKind.custom ? " --state-machine FILE" : "") +
     flagsText(storeFlags(node.machineKind)) +
-    flagsText(from.usesTls ? TLS_PLACEHOLDER : []);
+    credentialText(context, from.usesTls === true);
   const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`;
   return {
     document: {

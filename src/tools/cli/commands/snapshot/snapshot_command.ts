@@ -201,7 +201,7 @@ export const snapshotRestore = declareCommand({
           return { ...directory, machineKind: contents?.machineKind };
         }),
     );
-    const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
+    const result = await restoredResult(context, { ...restored, id, data, clusterName });
     if (cluster === undefined) warnOfDefaultName(context, file);
     return result;
   },

@@ -1,4 +1,5 @@
 /** Runs the node of `raft start` until it stops, handles signals and reports readiness. */
+import { shellQuote } from "../../../../base/advice.ts";
 import { AbortedError, errorMessage } from "../../../../base/errors.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
@@ -9,7 +10,7 @@ import { withFindAdvice } from "./find_advice.ts";
 import { dataPathOf, type Formation, type StartValues } from "./node_plan.ts";
 import { needsAutopilot, type NodeRun, type PlannedStart, planStart } from "./plan_start.ts";
 import { onStopSignals } from "../../terminal.ts";
-import { tlsFilesOf } from "../../tls_flags.ts";
+import { hasCertificateFlag } from "../../tls_flags.ts";
 import { BUILT_IN, explainMachineFailure, saveMachinePath } from "./user_machine.ts";
 
 /** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
@@ -28,6 +29,16 @@ const EXIT_AHEAD_MS = 300;
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
   if (logFormat === "auto") return context.host.standardError.isTerminal;
   return logFormat === "text";
+}
+
+/** Returns the step that gives another terminal access. It never contains the secret. */
+function credentialSteps(globals: GlobalValues): string[] {
+  const { secretFile, secret } = globals;
+  if (hasCertificateFlag(globals)) {
+    return ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME --role ROLE"];
+  }
+  if (secretFile !== undefined) return [`  export RAFT_SECRET_FILE=${shellQuote(secretFile)}`];
+  return secret === undefined ? [] : ["  # set RAFT_SECRET to the same value as for this node"];
 }
 
 function nextSteps(
@@ -50,9 +61,7 @@ function nextSteps(
   return [
     `${roleText} ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
     ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
-    ...(tlsFilesOf(globals) === undefined
-      ? []
-      : ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME --role ROLE"]),
+    ...credentialSteps(globals),
     ...(isWitness
       ? ["  raft health", "  raft doctor"]
       : store === "sql"
@@ -241,7 +250,13 @@ async function reportWhenReady(
   if (!isTextLog(context, values)) return;
   // Wait for a leader, because the cluster may still reject a node that is listening.
   await node.ready("leader", { signal }).then(() => {
-    const steps = nextSteps(planned.latestPlan!.formation, node, { ...values, ...context.globals });
+    const { secretFile: given } = context.globals;
+    const secretFile = given && context.host.files.absolutePath(given);
+    const steps = nextSteps(planned.latestPlan!.formation, node, {
+      ...values,
+      ...context.globals,
+      secretFile,
+    });
     steps.forEach(context.info);
   }, () => {});
 }

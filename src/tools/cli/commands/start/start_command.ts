@@ -204,7 +204,9 @@ export const start = declareCommand({
     "machine is enough. Later starts do not need --witness, but --witness-store must be " +
     "repeated.\n\nOne port serves both other nodes and clients. SIGTERM or Ctrl-C stops the " +
     "node cleanly within 5 seconds; a leader transfers leadership first. A second signal " +
-    "stops the node immediately. A node id is permanently tied to its data directory.",
+    "stops the node immediately. A node id is permanently tied to its data directory.\n\n" +
+    "On a network address, a node needs the cluster's secret. Create it once with raft secret " +
+    "new. The examples with such addresses expect it in RAFT_SECRET.",
   examples: {
     "raft start --id 1 --bootstrap": "a single-node cluster",
     "raft start --id 1 --peers 1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238":
