@@ -328,6 +328,7 @@ test("the health fields of a status round-trip", () => {
       withoutSpace: [3],
       rolledBack: [2],
       archive: { enabled: false },
+      secret: { file: "/etc/raft/secret" },
       sqlExtensions: { names: [] },
       revocations: { count: 2, digest: "0123456789ab" },
       replacements: [{ id: 2, dueInMs: 0, hasSpare: true }, { id: 3, dueInMs: 7, hasSpare: false }],

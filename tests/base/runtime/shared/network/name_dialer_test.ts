@@ -46,6 +46,14 @@ describe("NameDialer", () => {
     await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
   });
 
+  it("reports a TLS error, even if the next address refuses the connection", async () => {
+    const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
+      const code = host === "::1" ? "ECONNREFUSED" : "ETLSPLAIN";
+      return Promise.reject(new NetworkError(code, code));
+    });
+    await assert.rejects(dialer.dial(OPTIONS), { code: "ETLSPLAIN" });
+  });
+
   it("dials the next address in parallel if an earlier address does not respond", async () => {
     const addresses = new Addresses();
     addresses.accepting = ["::3"];
