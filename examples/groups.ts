@@ -18,7 +18,10 @@ const [id = "1", names = "", ...nodes] = process.argv.slice(2);
 const nodeId = Number(id);
 const peers = nodes.map((address, i) => ({ id: i + 1, address }));
 
-const port = await RaftPort.open({ nodeId, listen: nodes[nodeId - 1] ?? "" });
+// On a network address, the nodes need the result of `raft secret new`.
+const secret = process.env["RAFT_SECRET"];
+const tls = secret ? { secret } : undefined;
+const port = await RaftPort.open({ nodeId, listen: nodes[nodeId - 1] ?? "", tls });
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => port.stop());
 
 for (const clusterName of names.split(",")) {

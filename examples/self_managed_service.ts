@@ -47,10 +47,13 @@ const server = createServer(async ({ url, method = "GET" }, outgoing) => {
   }
 }).listen(Number(env["HTTP"] ?? 8001), env["HOST"] ?? "127.0.0.1");
 
+// On a network address, the nodes need the result of `raft secret new`.
+const secret = env["RAFT_SECRET"];
 const raft = await Raft.start({
   clusterName: "poll",
   dataPath: env["DATA"] ?? "data/a",
   listen: env["LISTEN"] ?? "127.0.0.1:7301",
+  tls: secret ? { secret } : undefined,
   discovery: {
     find: env["FIND"] ?? "127.0.0.1:7301,127.0.0.1:7302,127.0.0.1:7303",
     voters: 3,

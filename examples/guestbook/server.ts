@@ -45,10 +45,13 @@ const peers = options.nodes.split(",").map((address, i) => ({
   id: i + 1,
   address,
 }));
+// On a network address, the nodes need the result of `raft secret new`.
+const secret = process.env["RAFT_SECRET"];
 const raft = await Raft.start({
   nodeId: instance,
   dataPath: `${options.data}/${instance}`,
   formation: { kind: "peers", peers },
+  tls: secret ? { secret } : undefined,
   stateMachine: sqlStore(),
 });
 await raft.ready();

@@ -28,10 +28,13 @@ const { values: options } = parseArgs({
   },
 });
 const peers = options.nodes.split(",").map((address, i) => ({ id: i + 1, address }));
+// On a network address, the nodes need the result of `raft secret new`.
+const secret = process.env["RAFT_SECRET"];
 const raft = await Raft.start({
   nodeId: Number(options.id),
   dataPath: `reservations-data/${options.id}`,
   formation: { kind: "peers", peers },
+  tls: secret ? { secret } : undefined,
   logger: console,
   stateMachine: reservations,
 });

@@ -33,6 +33,9 @@ import { TestCluster } from "../../tests/e2e/kit/test_cluster.ts";
 import { readOptions, refuse } from "../command_line.ts";
 import { killLeader, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 
+/** Patroni may run as the user postgres, which a node without credentials would refuse. */
+const OTHER_USERS = { RAFT_INSECURE: "true" };
+
 const TAKEOVER_MS_MAX = 120_000;
 const PROGRAMS = "/usr/lib/postgresql/15/bin";
 
@@ -209,7 +212,7 @@ async function onThreeNodes(): Promise<void> {
   const nodesFolder = join(folder, "nodes");
   mkdirSync(nodesFolder);
   const nodes = given === undefined
-    ? await startEtcdNodes(nodesFolder, await findFreePorts(3))
+    ? await startEtcdNodes(nodesFolder, await findFreePorts(3), OTHER_USERS)
     : [];
   const hosts = given?.split(",") ?? nodes.map(({ endpoint }) => endpoint);
   await withDatabases(hosts, async (first, second) => {
@@ -236,7 +239,7 @@ async function onThreeNodes(): Promise<void> {
 async function onTwoMachines(): Promise<void> {
   const cluster = await TestCluster.create({
     isPlain: true,
-    variables: { RAFT_ELECTION_TIMEOUT: "1s" },
+    variables: { RAFT_ELECTION_TIMEOUT: "1s", ...OTHER_USERS },
   });
   const [one, two, witness] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const hosts = (await findFreePorts(2)).map((port) => `127.0.0.1:${port}`);

@@ -21,6 +21,7 @@ export interface EtcdNode {
 export async function startEtcdNodes(
   folder: string,
   ports: readonly (number | string)[],
+  variables: Readonly<Record<string, string>> = {},
 ): Promise<readonly EtcdNode[]> {
   const own = (await findFreePorts(ports.length)).map((port) => `127.0.0.1:${port}`);
   const peers = own.map((address, position) => `${position + 1}=${address}`).join(",");
@@ -34,7 +35,7 @@ export async function startEtcdNodes(
         ...["--log-format", "text", "--stop-with-input"],
       ],
       logPath: join(folder, `${id}.log`),
-      environment: { ...cleanEnvironment(), ...plainVariables },
+      environment: { ...cleanEnvironment(), ...plainVariables, ...variables },
     });
     return { endpoint, process };
   });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Raft, RaftMonitor, RaftPort } from "../../../../mod.ts";
-import { isLoopbackHost } from "../../../../src/base/address.ts";
+import { isLoopbackHost, splitAddress } from "../../../../src/base/address.ts";
 import { detectProcessUsage } from "../../../../src/base/runtime/detect.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { loadSupervisor } from "../../../../src/server/library/optional_parts.ts";
@@ -102,6 +102,10 @@ it("a monitor takes a token over plain HTTP only on loopback, or with insecure",
   await open({ listen: "0.0.0.0:1", token, insecure: true });
   await open({ listen: "127.0.0.1:2", token });
   await open({ listen: "0.0.0.0:3" });
+});
+
+it("an IPv6 address can name its interface", () => {
+  assert.deepEqual(splitAddress("[fe80::1%eth0]:7238"), { host: "fe80::1%eth0", port: 7238 });
 });
 
 it("only IP addresses and localhost count as loopback", () => {
