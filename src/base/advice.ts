@@ -224,7 +224,7 @@ export function idInUseFix(
 }
 
 export function setAddressCommand(id: NodeId, address: Address): string {
-  return `raft member set ${id} --address ${address}`;
+  return `raft member set ${id} --address ${shellQuote(address)}`;
 }
 
 /** Ends a warning about changed state machine code. Released clients match it: do not reword it. */

@@ -107,7 +107,7 @@ export function grantAccessFix(
   return {
     program: `ask an operator to use setAccess to let "${name}" ${may} this prefix`,
     command: "ask an operator to grant access (the rules do not restrict operators): " +
-      `raft access allow ${name} ${may} PREFIX`,
+      `raft access allow ${shellQuote(name)} ${may} PREFIX`,
   };
 }
 
@@ -118,7 +118,7 @@ export function grantAllDataFix(name: string): Words {
   const why = "exports and backups need read access to both tables and keys: ask an operator to";
   return {
     program: `${why} use setAccess to let "${name}" read the empty prefix`,
-    command: `${why} run raft access allow ${name} read ''`,
+    command: `${why} run raft access allow ${shellQuote(name)} read ''`,
   };
 }
 
@@ -126,6 +126,7 @@ export function grantAllDataFix(name: string): Words {
 export function grantSqlFix(name: string): Words {
   return {
     program: `ask an operator to use setAccess to grant KeyValueClient.SQL_PREFIX to "${name}"`,
-    command: `ask an operator to grant read or write access: raft access allow ${name} write --sql`,
+    command: "ask an operator to grant read or write access: " +
+      `raft access allow ${shellQuote(name)} write --sql`,
   };
 }

@@ -1,5 +1,5 @@
 /** Advice for a client with a wrong list of endpoints. */
-import type { Words } from "../../base/advice.ts";
+import { shellQuote, type Words } from "../../base/advice.ts";
 import type { Address } from "../../base/types.ts";
 
 /** Returns the advice for a client whose endpoints belong to different clusters. */
@@ -10,7 +10,7 @@ export function severalClustersFix(endpoint: Address): Words[] {
     {
       program: "check each endpoint separately: connect a client to only that endpoint, and call " +
         "status()",
-      command: `check each endpoint separately: raft status -e ${endpoint}`,
+      command: `check each endpoint separately: raft status -e ${shellQuote(endpoint)}`,
     },
     {
       program: `a node that was started with formation.kind "bootstrap" ${created}`,

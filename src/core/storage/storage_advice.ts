@@ -104,13 +104,13 @@ export function recoveryInterrupted(path: string, id: NodeId, clusterId: Cluster
   return interruptedCommandAdvice(
     path,
     "recover apply",
-    `--data ${path} --id ${id} --confirm ${clusterId}`,
+    `--data ${shellQuote(path)} --id ${id} --confirm ${clusterId}`,
   );
 }
 
 /** Returns the error message and advice for a directory whose rejoin was interrupted. */
 export function rejoinInterrupted(path: string): Interruption {
-  return interruptedCommandAdvice(path, "recover rejoin", `--data ${path}`);
+  return interruptedCommandAdvice(path, "recover rejoin", `--data ${shellQuote(path)}`);
 }
 
 /** Returns the error message and advice for a directory whose restore was interrupted. */
@@ -118,9 +118,9 @@ export function restoreInterrupted(path: string): Interruption {
   const [message, fix] = interruptedCommandAdvice(
     path,
     "snapshot restore",
-    `FILE --data ${path} --id N`,
+    `FILE --data ${shellQuote(path)} --id N`,
   );
-  const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
+  const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${shellQuote(path)} --id N`;
   return [message, [...fix, cliOnlyAdvice("or, for a backup destination", fromBackups)]];
 }
 

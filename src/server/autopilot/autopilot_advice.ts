@@ -1,4 +1,5 @@
 /** Advice for problems that the autopilot cannot repair. */
+import { shellQuote } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +
@@ -18,7 +19,7 @@ export function lostRoleFix(isWitness: boolean): string {
 }
 
 export function lostNameFix(clusterName: string): string {
-  return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
+  return `if this node belongs to that cluster, start it with --cluster ${shellQuote(clusterName)}`;
 }
 
 /** Returns the message that explains when a witness joins a restored cluster. */

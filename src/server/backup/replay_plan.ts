@@ -15,6 +15,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../base/advice.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import type { Index } from "../../base/types.ts";
 import { parseDuration } from "../../core/config/units.ts";
@@ -259,12 +260,14 @@ function earlierClusterAdvice(backups: readonly Backup[], timeMs: number): strin
   const last = backups.findLast((one) => one.timeMs <= timeMs);
   if (last === undefined) return [];
   return [
-    `to apply the archive of the earlier cluster ${last.clusterId}, add --file ${last.file}`,
+    `to apply the archive of the earlier cluster ${last.clusterId}, ` +
+    `add --file ${shellQuote(last.file)}`,
     lastBackupAdvice(last),
   ];
 }
 
 function lastBackupAdvice({ timeMs, file }: Backup): string {
   const time = new Date(timeMs).toISOString();
-  return `for the last backup before that time, ${time}, replace --at with --file ${file}`;
+  return `for the last backup before that time, ${time}, ` +
+    `replace --at with --file ${shellQuote(file)}`;
 }

@@ -30,7 +30,8 @@ function joinAdvice(
   const options = `${who} and formation { kind: "join", endpoints: ["${join}"], learner: false }`;
   return {
     ...libraryStartAdvice(before, options),
-    command: `${before}: raft start --id ${id} --data ${data} --join ${join} --listen ${listen}`,
+    command: `${before}: raft start --id ${id} --data ${shellQuote(data)} ` +
+      `--join ${shellQuote(join)} --listen ${shellQuote(listen)}`,
     manualId: "member",
   };
 }

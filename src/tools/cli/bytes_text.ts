@@ -66,6 +66,13 @@ export function printableLines(text: string): string {
   return text.replace(/[^\P{Cc}\n\t]/gu, (control) => printable(toBytes(control)));
 }
 
+/** Like `printableLines`, but keeps the sequences that set colours. */
+export function printableStyled(text: string): string {
+  // deno-lint-ignore no-control-regex
+  const colourOrControl = /(\x1b\[[\d;]*m)|\p{Cc}/gu;
+  return text.replace(colourOrControl, (control, colour) => colour ?? printableLines(control));
+}
+
 /** Like `printableLines`, and also escapes each byte that is not valid UTF-8. */
 export function printableValue(bytes: Uint8Array): string {
   return printableLines(escapeBytes(bytes))

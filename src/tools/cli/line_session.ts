@@ -50,7 +50,13 @@ import {
 } from "./settings/resolve_settings.ts";
 import { ItemPrinter } from "./format/item_printer.ts";
 import { formatJson, type Json, type JsonObject } from "./format/json.ts";
-import { type OutputOptions, type Renderer, renderError, renderResult } from "./output/output.ts";
+import {
+  type OutputOptions,
+  type Renderer,
+  renderError,
+  renderResult,
+  writeText,
+} from "./output/output.ts";
 import { styleFor, wrapMessage } from "./format/style.ts";
 import { WaitingNotice } from "./output/waiting_notice.ts";
 import { flagsOfTls, secretSourceOf, tlsFilesOf } from "./tls_flags.ts";
@@ -337,7 +343,7 @@ export class LineSession {
     // A closed standard error must not make the command fail.
     const { standardError } = this.#options.host;
     const width = standardError.isTerminal ? standardError.columns : Infinity;
-    standardError.write(`${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
+    writeText(standardError, `${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
   }
 
   async #runCommand(line: RunningCommand): Promise<CommandResult> {
@@ -481,7 +487,7 @@ export class LineSession {
       verbose: (text) => globals.verbose ? info(text) : undefined,
       show: (text) => {
         if (isJson || line.isAbandoned) info(text);
-        else outputStream.write(`${text}\n`).catch(() => {});
+        else writeText(outputStream, `${text}\n`).catch(() => {});
       },
       itemPrinter: () =>
         new ItemPrinter(abortableOutput(outputStream, options.signal), line.output),

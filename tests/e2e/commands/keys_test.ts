@@ -17,7 +17,7 @@ describe("raft put, get, incr", () => {
     assert.equal(Buffer.compare(piped.stdoutBytes, LARGE), 0);
     const file = join(folder, "value");
     writeFileSync(file, LARGE);
-    assertExit(await cluster.run(["put", `${prefix}file`, `@${file}`]), 0);
+    assertExit(await cluster.run(["put", `${prefix}file`, "--file", file]), 0);
     const { value } = await (await cluster.client()).store.get(`${prefix}file`);
     assert.equal(Buffer.compare(value, LARGE), 0);
   });

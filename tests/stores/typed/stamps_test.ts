@@ -314,3 +314,13 @@ describe("the state proxies that a handler receives in data format 10", () => {
     }
   });
 });
+
+describe("the leader of a typed state machine", () => {
+  it("does not stamp a command with an integer that JSON would round", () => {
+    const definition = defineStateMachine({}).command("set", z.any(), () => null);
+    const stamped = machineOf(definition.create).stamping
+      .stamp(bytesOf('{"set": 9007199254740993}'), STAMP);
+    assert.ok(!(stamped instanceof Uint8Array));
+    assert.match(stamped.reason, /9007199254740993/);
+  });
+});

@@ -1,4 +1,5 @@
 /** Advice for HTTP clients, which do not know whether the node is the binary or the library. */
+import { shellQuote } from "../../../base/advice.ts";
 
 export const TLS_FIX = "use https:// and a client certificate, as in curl --cacert ca.crt --cert " +
   "client.crt --key client.key; see raft help tls client";
@@ -6,7 +7,7 @@ export const TLS_FIX = "use https:// and a client certificate, as in curl --cace
 export const NEW_TOKEN_FIX = "issue a new token: raft tls token NAME --role ROLE";
 
 export function clusterTokenFix(cluster: string): string {
-  return `${NEW_TOKEN_FIX} --cluster ${cluster}`;
+  return `${NEW_TOKEN_FIX} --cluster ${shellQuote(cluster)}`;
 }
 
 export const SEND_TOKEN_FIX =

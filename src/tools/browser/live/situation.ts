@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../base/advice.ts";
 import type {
   FindingCode,
   HealthAction,
@@ -124,7 +125,8 @@ function formingSituation({ members }: LiveView): ClusterSituation {
       description: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
         text: "Start the node on that machine, with the same --peers list",
-        command: `raft start --id ${id} --listen ${address} --peers ${peers}${store}${tls}`,
+        command: `raft start --id ${id} --listen ${shellQuote(address)} ` +
+          `--peers ${shellQuote(peers)}${store}${tls}`,
       }],
     })),
   };
@@ -290,5 +292,5 @@ export function withEndpoints(command: string, { endpoints, members, witness }: 
   const responding = endpoints.filter(responds);
   const endpoint = responding.find((address) => address !== witnessAddress) ?? responding[0] ??
     endpoints[0] ?? DEFAULT_ENDPOINT;
-  return endpoint === DEFAULT_ENDPOINT ? command : `${command} -e ${endpoint}`;
+  return endpoint === DEFAULT_ENDPOINT ? command : `${command} -e ${shellQuote(endpoint)}`;
 }

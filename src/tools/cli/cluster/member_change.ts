@@ -4,7 +4,12 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/advice.ts";
+import {
+  COPY_SETTINGS_FIX,
+  describeConflict,
+  shellQuote,
+  suggestNodeId,
+} from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -130,7 +135,7 @@ export function checkNewMember(
           "if this is a new node, use an unused id: " +
           commandHint(context, [`member ${verb} ${free} ${address}${flags}`]),
           "if the node has moved with its data: " +
-          commandHint(context, [`member set ${id} --address ${address}`]),
+          commandHint(context, [`member set ${id} --address ${shellQuote(address)}`]),
         ],
       },
     );

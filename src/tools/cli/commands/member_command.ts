@@ -34,7 +34,7 @@ import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
 import { credentialFlags, withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, shellQuote } from "../../../base/advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 
@@ -61,8 +61,9 @@ function startCommand(
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
 ): string {
   const join = members.filter((member) => member.id !== id).map((member) => member.address);
-  const plain = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
-    (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
+  const plain = `raft start --id ${id} --listen ${shellQuote(address)} ` +
+    `--join ${shellQuote(join.join(","))}${flags}` +
+    (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${shellQuote(clusterName)}`);
   const command = runsSql ? withSqlStore(plain) : plain;
   const usesTls = context.connection.tls !== undefined || secret !== undefined;
   return usesTls ? withTlsFlags(command, credentialFlags(secret)) : command;
@@ -347,7 +348,9 @@ export const memberSet = declareCommand({
       changes,
       force,
       ...(force ? {} : {
-        forceCommand: commandHint(context, [`member set ${id} --address ${address} --force`]),
+        forceCommand: commandHint(context, [
+          `member set ${id} --address ${shellQuote(address)} --force`,
+        ]),
       }),
     });
     return {

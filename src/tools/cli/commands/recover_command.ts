@@ -36,7 +36,7 @@ import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
-import { cliText, COPY_SETTINGS_FIX, tlsFlagsFor } from "../../../base/advice.ts";
+import { cliText, COPY_SETTINGS_FIX, shellQuote, tlsFlagsFor } from "../../../base/advice.ts";
 import {
   isRescueCopy,
   rescueCopyFlags,
@@ -281,7 +281,8 @@ export const recoverPlan = declareCommand({
     // gives the same plan.
     if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
       context.warn(
-        `first check whether the cluster is still running: raft status -e ${addresses.join(",")}`,
+        "first check whether the cluster is still running: " +
+          `raft status -e ${shellQuote(addresses.join(","))}`,
       );
     }
     const faults = survivors.flatMap((survivor) =>
@@ -336,7 +337,7 @@ function describeRecovery(
     first,
     `next: ${startCommand(id, data, flags)}`,
     "then, on other machines, with empty data directories: " +
-    `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT` +
+    `raft start --id N --cluster ${shellQuote(clusterName)} --join HOST:PORT --listen HOST:PORT` +
     startFlagsText(tlsFlagsFor("N", flags)),
     COPY_SETTINGS_FIX,
     `if the nodes run with --find instead: ${SAME_COMMAND} on every machine; the other machines ` +

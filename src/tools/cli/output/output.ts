@@ -5,7 +5,7 @@
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
-import { printableLines, printableValue } from "../bytes_text.ts";
+import { printableLines, printableStyled, printableValue } from "../bytes_text.ts";
 import type { CommandResult, Table } from "../command.ts";
 import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
 import { LINE_END } from "../terminal.ts";
@@ -33,7 +33,12 @@ export interface OutputOptions extends ItemOptions {
 
 function formatValue(value: Json | undefined): string {
   if (value === null || value === undefined) return "-";
-  return typeof value === "string" ? value : JSON.stringify(value);
+  return printableLines(typeof value === "string" ? value : JSON.stringify(value));
+}
+
+/** Any message can quote a name that another user chose, so a terminal receives only colours. */
+export function writeText(stream: OutputStream, text: string): Promise<void> {
+  return stream.write(stream.isTerminal ? printableStyled(text) : text);
 }
 
 function formatFields(document: JsonObject): string {
@@ -103,18 +108,19 @@ export async function renderResult(
   } else if (options.format === "json") {
     await output.write(formatJson(result.document, output.isTerminal));
   } else if (options.format === "table") {
-    await output.write(await drawTable(result.table ?? tableFromDocument(result.document), style));
+    const table = result.table ?? tableFromDocument(result.document);
+    await writeText(output, await drawTable(table, style));
   } else if (result.text instanceof Uint8Array) {
     await writeRaw(output, result.text, needsNewline);
   } else {
     const text = formatText(result.text ?? formatFields(result.document), style);
-    await output.write(text === "" || text.endsWith("\n") ? text : `${text}\n`);
+    await writeText(output, text === "" || text.endsWith("\n") ? text : `${text}\n`);
   }
   const { warnings = [], notes = [] } = result;
   const messages = options.isQuiet === true ? warnings : [...warnings, ...notes];
   const { width } = renderer.errorStyle;
   for (const line of messages.flatMap((message) => message.split("\n"))) {
-    await renderer.errors.write(`${wrapMessage(line, { width, indent: 2 })}\n`);
+    await writeText(renderer.errors, `${wrapMessage(line, { width, indent: 2 })}\n`);
   }
 }
 

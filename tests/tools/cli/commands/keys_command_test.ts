@@ -133,6 +133,8 @@ describe("the VALUE argument", () => {
       const { output } = await runLine(line, { cluster, host });
       assert.equal(output, "a\\x1b]0;title\\x07\n\tb\\xe9\n");
     }
+    await runLine(["put", "t", "\x1b[8m"], { cluster });
+    assert.match((await runLine("get t -o table", { cluster })).output, /\\x1b\[8m/);
     const piped = await runLine("get k", { cluster });
     assert.deepEqual(piped.host.standardOutput.chunks, [toBytes(value)]);
     await runLine(["put", "k", "\x1b[2J"], { cluster });

@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { shellPath } from "../../../../src/tools/cli/bytes_text.ts";
 import { splitCommandLine } from "../../../../src/tools/cli/commands/shell/run_batch.ts";
+import { FakeCluster } from "../fake_cluster.ts";
 import { LineWorld, type RanLine } from "../line_world.ts";
+import { runLine } from "../run_line.ts";
 
 /** Runs the first suggestion in `printed` that starts with `raft ${command}`. */
 async function follow(world: LineWorld, printed: string, command: string): Promise<RanLine> {
@@ -19,6 +21,13 @@ async function formedWorld(seed: number): Promise<LineWorld> {
 }
 
 describe("a suggested command", () => {
+  it("for starting a new member quotes the cluster's name and an IPv6 address", async () => {
+    const cluster = new FakeCluster();
+    cluster.membership = { ...cluster.membership, clusterName: "my shop" };
+    const { output } = await runLine("member add 4 [::1]:7238 --field next", { cluster });
+    assert.match(output, /--listen '\[::1\]:7238' .*--cluster 'my shop'/);
+  });
+
   it("for listing the next page or undoing a deletion works as printed, even if the keys look like flags", async () => {
     const world = await formedWorld(1);
     for (const key of ["-q", "-q 2"]) await world.run(["put", "--", key, "x"]);

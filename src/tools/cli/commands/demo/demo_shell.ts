@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { CommandContext } from "../../command.ts";
 import { runBatch } from "../shell/run_batch.ts";
@@ -123,7 +124,7 @@ export async function openPrompt(
 export function usageHints(options: DemoShellOptions): string[] {
   const { context: { style, host, globals }, nodes, secretFile } = options;
   const setVariable = (name: string, value: string): string =>
-    host.isPosix ? `export ${name}=${value}` : `$env:${name} = "${value}"`;
+    host.isPosix ? `export ${name}=${shellQuote(value)}` : `$env:${name} = "${value}"`;
   const endpoints = nodes.endpoints.join(",");
   const isDefault = nodes.endpoints[0] === "127.0.0.1:7238";
   const commands = [

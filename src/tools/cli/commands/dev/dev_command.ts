@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { type Cluster, connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
@@ -38,7 +39,7 @@ async function openPage(
   [`The data is in ${dataPath}`, ...pageLines(page, host)].forEach(info);
   // Other commands connect to `globals.endpoints`, so they need no hint if that is this node.
   if (globals.endpoints.join() !== listen) {
-    info(`For other raft commands: export RAFT_ENDPOINTS=${listen}`);
+    info(`For other raft commands: export RAFT_ENDPOINTS=${shellQuote(listen)}`);
   }
   if (context.isJson) await context.emitJson({ address: listen, data: dataPath, page: page.link });
   return { client, close: () => page.close().finally(() => client.close()) };

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
 import { isOtherCodeFix, withoutQuorumSteps } from "../../../../base/legacy_text.ts";
 import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
@@ -158,7 +159,7 @@ async function checkAddresses(
       warning(`node ${nodeId}`, `the node is unreachable at its advertised address ${declared}`, [
         "if its --listen port differs from its port in --peers, restart it on the port in --peers",
         canCommit(verdict.findings)
-          ? `if its address has changed: raft member set ${nodeId} --address ${address}`
+          ? `if its address has changed: raft member set ${nodeId} --address ${shellQuote(address)}`
           : "if its address has changed, restart all nodes with their current addresses in --peers",
         "if only other nodes can reach the advertised address, no action is needed",
       ]),

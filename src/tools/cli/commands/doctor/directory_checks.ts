@@ -22,7 +22,7 @@ import { findBlockingProblem } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, shellQuote } from "../../../../base/advice.ts";
 
 /** Permission bits for the group and for other users. */
 const OTHERS = 0o077;
@@ -109,7 +109,7 @@ async function checkOwner(host: HostProcess, path: string): Promise<CheckResult[
     return [ok("owner", "the directory belongs to this user, and other users cannot read it")];
   }
   return [warning("owner", `other users can access "${path}" (mode ${owner.mode.toString(8)})`, [
-    `restrict access: chmod 700 ${path}`,
+    `restrict access: chmod 700 ${shellQuote(path)}`,
   ])];
 }
 

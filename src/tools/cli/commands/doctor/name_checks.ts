@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import {
   type HostAndPort,
   isLocalhost,
@@ -132,7 +133,8 @@ async function checkOwnHostName(
   return [problem(name, {
     message: `${text}, and nothing listens on ${where(closed)}, where other nodes connect`,
     fix: [
-      `start the node with this version of raft and --listen ${joinAddress({ host, port })}`,
+      "start the node with this version of raft and " +
+      `--listen ${shellQuote(joinAddress({ host, port }))}`,
       `or ${hostNameFix(host)}`,
     ],
   })];

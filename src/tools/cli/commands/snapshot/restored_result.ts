@@ -58,7 +58,7 @@ export async function restoredResult(
     (needs !== "" || node.machineKind === MachineKind.custom ? " --state-machine FILE" : "") +
     flagsText(storeFlags(node.machineKind)) +
     credentialText(context, from.usesTls === true);
-  const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`;
+  const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${shellQuote(clusterName)}`;
   return {
     document: {
       id,
@@ -78,7 +78,8 @@ export async function restoredResult(
       `${revision}${needs}`,
       `next: raft start --id ${id} --data ${shellPath(data)}${name} --listen HOST:PORT${flag}`,
       "then, on other machines, with empty directories: " +
-      `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT${flag}`,
+      `raft start --id N --cluster ${shellQuote(clusterName)} ` +
+      `--join HOST:PORT --listen HOST:PORT${flag}`,
       COPY_SETTINGS_FIX,
     ],
     notes: await isRootOwned(files, data) ? [rootOwnerNote(data)] : [],

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { baseName } from "../../../../base/runtime/file_path.ts";
 import { describeKind } from "../../../../core/state_machine/state_machine_advice.ts";
 import { parseBackupName } from "../../../../server/backup/backup_names.ts";
@@ -220,7 +221,7 @@ function warnOfDefaultName(context: CommandContext, file: string): void {
   } else {
     context.warn(
       `${named}, but this is a backup of cluster "${oldName}". To keep that name, restore again ` +
-        `into an empty directory with --cluster ${oldName}, or use raft backup restore`,
+        `into an empty directory with --cluster ${shellQuote(oldName)}, or use raft backup restore`,
     );
   }
 }
@@ -289,7 +290,7 @@ export const snapshotInspect = declareCommand({
       ...(contents === null && !meta.isBase
         ? {
           exit: ExitCode.badData,
-          notes: [`fix: see what is damaged: raft snapshot verify ${file}`],
+          notes: [`fix: see what is damaged: raft snapshot verify ${shellQuote(file)}`],
         }
         : {}),
     };

@@ -60,7 +60,7 @@ function nextSteps(
   const roleText = isWitness ? "witness" : "node";
   return [
     `${roleText} ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
-    ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
+    ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${shellQuote(endpoints)}`]),
     ...credentialSteps(globals),
     ...(isWitness
       ? ["  raft health", "  raft doctor"]

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
@@ -238,7 +239,7 @@ export async function openMachine(
   throw new UsageError(
     `Cannot run the key-value store on ${dataPath}: its data was written by ` +
       `the state machine ${recorded}`,
-    { fix: [`start the node as before: --state-machine ${recorded}`] },
+    { fix: [`start the node as before: --state-machine ${shellQuote(recorded)}`] },
   );
 }
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { clockFix, renewalCommand } from "../../../../base/security_advice.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../../../base/runtime/shared/tls/private_key.ts";
@@ -62,7 +63,7 @@ function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
 function renewalAdvice(certificate: Certificate): string {
   const { commonName, isAuthority } = certificate;
   const node = isAuthority ? null : nodeNamedBy(certificate) ?? hostNamedBy(certificate);
-  const other = `raft tls ${isAuthority ? "ca" : `client ${commonName}`} --renew`;
+  const other = `raft tls ${isAuthority ? "ca" : `client ${shellQuote(commonName)}`} --renew`;
   return `renew it: ${node === null ? other : renewalCommand(node)}; or ask its issuer for a new ` +
     "certificate";
 }

@@ -2,6 +2,7 @@
  * The TLS checks of `raft tls check` and `raft doctor`, for a directory, a single file or the
  * certificate of a running node.
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { type HostAndPort, joinAddress } from "../../../../base/address.ts";
 import { counted } from "../../../../base/counted.ts";
 import { RaftError } from "../../../../base/errors.ts";
@@ -240,7 +241,7 @@ export class CredentialChecks {
     if ((mode & OTHERS_READ) === 0) return;
     this.results.push(
       warning(baseName(path), `other users can read this private key (mode ${mode.toString(8)})`, [
-        `restrict access: chmod 600 ${path}`,
+        `restrict access: chmod 600 ${shellQuote(path)}`,
       ]),
     );
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { randomHexId } from "../../../../base/runtime/runtime.ts";
 import { CLUSTER_DEFAULT } from "../../../../base/types.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -43,7 +44,7 @@ export async function issueToken(
       exit: ExitCode.badData,
       why: ["tokens use the algorithm ES256, which needs a key on the curve P-256"],
       fix: [
-        `create a CA for tokens: raft tls ca --cluster ${cluster} --out DIR`,
+        `create a CA for tokens: raft tls ca --cluster ${shellQuote(cluster)} --out DIR`,
         "append DIR/ca.crt to ca.crt on every node, and run this command with --ca DIR",
       ],
     });

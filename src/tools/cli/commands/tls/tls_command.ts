@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { shellQuote } from "../../../../base/advice.ts";
 import { splitAddress } from "../../../../base/address.ts";
 import {
   duration,
@@ -93,7 +94,7 @@ async function issueHolderCertificate(
   const { writeCertificate } = await import("./issued_files.ts");
   const issue = { ...await issueOptions(context, { ...options, out }), ca, secret };
   const result = await writeCertificate(context.host.files, issue, { ...holder, cluster, newKey });
-  const use = `use it: ${usage} --tls-dir ${out}${holder.kind === "node" ? " …" : ""}`;
+  const use = `use it: ${usage} --tls-dir ${shellQuote(out)}${holder.kind === "node" ? " …" : ""}`;
   return { ...result, notes: [...result.notes ?? [], use] };
 }
 

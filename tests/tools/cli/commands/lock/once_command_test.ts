@@ -105,6 +105,18 @@ describe("raft once", () => {
     assert.equal(world.programs.length, 1);
   });
 
+  it("escapes the job's name in a message on a terminal", async () => {
+    const world = await LineWorld.withLeader(1);
+    const line = LINE.replace("job", "job\x07");
+    const first = world.start(line);
+    await world.until(() => world.programs.length === 1, { what: "somebody at work" });
+    world.programs[0]!.end(0);
+    await world.outcome(first);
+    const second = world.start(line);
+    second.host.standardError.isTerminal = true;
+    assert.match((await world.outcome(second)).errors, /"job\\x07"/);
+  });
+
   it("fails if it skips a due run because the cluster's clock did not advance during an outage", async () => {
     const { world, second, work } = await startJob(7);
     work.end(0);
