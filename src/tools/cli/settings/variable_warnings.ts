@@ -116,7 +116,9 @@ function findUnknownVariables(environment: SettingSources["environment"]): Unkno
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
     .filter((name) => !isServiceVariable(name, environment))
     .map((name) => {
-      const near = nearestMatch(name, known);
+      // RAFT_BACKUP_DIR means RAFT_BACKUP, although it has fewer edits from RAFT_BACKUP_KEY.
+      const stem = name.replace(/_(?:DIR|DIRECTORY|PATH|FILE|URL)$/, "");
+      const near = known.has(stem) ? stem : nearestMatch(name, known);
       const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;
       // The common prefix makes unrelated names look similar, such as RAFT_SERVER and RAFT_SECRET.
       const meant = nearestMatch(withoutPrefix(name), [...known].map(withoutPrefix)) ?? "";

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
-import { refuseMisspelledProtection } from "../../../../src/tools/cli/settings/variable_warnings.ts";
+import {
+  refuseMisspelledProtection,
+  unknownVariableWarnings,
+} from "../../../../src/tools/cli/settings/variable_warnings.ts";
 
 describe("an unknown RAFT_ variable", () => {
   it("is reported despite --quiet only if it concerns TLS, access or backups", async () => {
@@ -28,6 +31,10 @@ describe("an unknown RAFT_ variable", () => {
       assert.match(errors, new RegExp(`^error: .*${name}`));
       assert.doesNotMatch(errors, /hidden-value/);
     }
+  });
+
+  it("gets the hint to drop a suffix such as _DIR", () => {
+    assert.match(unknownVariableWarnings({ RAFT_BACKUP_DIR: "b" })[0]!, /RAFT_BACKUP\?/);
   });
 
   it("does not stop raft start if it is empty, harmless or set by Kubernetes", () => {
