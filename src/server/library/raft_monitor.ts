@@ -140,12 +140,13 @@ export class RaftMonitor {
       new TextEncoder().encode(typeof token === "function" ? await token() : token);
     const { openHttpPages } = await loadPages();
     const nodeHosts = new Set<string>();
-    const issuer = serverIssuer(() => [hostOf(listen ?? ""), ...nodeHosts]);
+    const { allowedHosts = [] } = options;
+    const issuer = serverIssuer(() => [hostOf(listen ?? ""), ...allowedHosts, ...nodeHosts]);
     const pages = await openHttpPages({
       listen,
       basePath: basePath.replace(/\/+$/, ""),
       readToken: token === undefined ? null : readToken,
-      allowedHosts: options.allowedHosts ?? [],
+      allowedHosts,
       data: options.data === true,
       tokenName: options.tokenName ?? "token",
       tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger, issuer }),

@@ -49,10 +49,13 @@ export interface NodeCertificateOptions {
   /** With a secret, the certificate lists the hosts of this option and the following ones. */
   readonly advertise?: Address | undefined;
   readonly listen?: { readonly host: string };
-  readonly etcd?: { readonly host: string } | undefined;
-  readonly api?:
-    | { readonly host: string; readonly allowedHosts?: readonly string[] | undefined }
-    | undefined;
+  readonly etcd?: GatewayHosts | undefined;
+  readonly api?: GatewayHosts | undefined;
+}
+
+interface GatewayHosts {
+  readonly host: string;
+  readonly allowedHosts?: readonly string[] | undefined;
 }
 
 export class NodeCertificate {
@@ -289,7 +292,8 @@ export class NodeCertificate {
   get #hosts(): string[] {
     const { advertise = "", listen, api, etcd } = this.#options;
     const listening = [listen, api, etcd].map((port) => port?.host ?? "");
-    return [hostOf(this.#address || advertise), ...listening, ...api?.allowedHosts ?? []];
+    const allowed = [api, etcd].flatMap((port) => port?.allowedHosts ?? []);
+    return [hostOf(this.#address || advertise), ...listening, ...allowed];
   }
 
   /** False if the advertised host is unknown or a wildcard, or if peers verify another name. */

@@ -1,0 +1,46 @@
+/** Tests the cases that need no second user. See tests/e2e/local_access_test.ts for the others. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { describe, it } from "node:test";
+import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { needsLinux } from "../../../kit/tools.ts";
+import { runningRuntime } from "../real_harness.ts";
+
+const host = "127.0.0.1";
+const { network } = await detectRuntime();
+
+describe(
+  "a listener for its own user",
+  { skip: runningRuntime !== "bun" || needsLinux("bash") },
+  () => {
+    it("drops the request of a client that has closed its socket, and so has no owner", async () => {
+      let onData = (_: Uint8Array): void => {};
+      const firstRequest = new Promise<Uint8Array>((resolve) => onData = resolve);
+      const listener = await network.listen({
+        host,
+        port: 0,
+        ownUserOnly: { onUnsupported: () => assert.fail("the kernel lacks sock_diag") },
+        onConnection: (stream) => stream.start({ data: onData, closed: () => {} }),
+      });
+      // This blocks the event loop, so the client has exited before its connection is accepted.
+      const gone = spawnSync("bash", ["-c", `echo gone > /dev/tcp/${host}/${listener.port}`]);
+      assert.equal(gone.status, 0);
+      const client = await network.connect({ host, port: listener.port, timeoutMs: 60_000 });
+      client.start({ data: () => {}, closed: () => {} });
+      client.write(new TextEncoder().encode("present"));
+      const request = new TextDecoder().decode(await firstRequest);
+      client.destroy();
+      await listener.close();
+      assert.equal(request, "present");
+    });
+
+    it("reports once that the kernel does not name the owner of a listener", async () => {
+      const { ownUserCheck } = await import("../../../../src/base/runtime/bun/peer_user.ts");
+      const { port, close } = await network.listen({ host, port: 0, onConnection: () => {} });
+      await close();
+      let reports = 0;
+      const check = () => ownUserCheck({ host, port }, () => void (reports += 1));
+      assert.deepEqual([check(), check(), reports], [null, null, 1]);
+    });
+  },
+);
