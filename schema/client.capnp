@@ -446,6 +446,9 @@ struct RevocationStatus {
 
   digest @1 :Text;
   # Equal on two nodes if their lists have the same ids.
+
+  followsCluster @2 :Bool;
+  # True if the node's release enforces the cluster's list too, and not only the node's own file.
 }
 
 struct PendingReplacement {
@@ -922,7 +925,7 @@ struct ChangeMembership {
   # Only the leader accepts this request.
 
   changes @0 :List(MemberChange);
-  # Must not be empty.
+  # Empty if and only if revocationChange is set.
 
   force @1 :Bool;
   # True to proceed even if too few of the remaining voters are reachable to form a quorum.
@@ -949,6 +952,19 @@ struct ChangeMembership {
 
   isAutomatic @6 :Bool;
   # For remove: true if no operator requested the removal. The node may then rejoin with a new id.
+
+  revocationChange @7 :RevocationChange;
+  # Changes or reads the cluster's revocation list, which is part of the configuration. Only an
+  # operator may send this, and only to a cluster in format 14 or later.
+}
+
+struct RevocationChange {
+  # With two empty lists, the request only reads the revocation list.
+
+  add @0 :List(Storage.Revocation);
+
+  remove @1 :List(Storage.Revocation);
+  # The names are ignored.
 }
 
 struct MemberChange {
@@ -1011,6 +1027,9 @@ struct MembershipAnswer {
 
   givenId @1 :UInt64;
   # The node id that the leader chose, if the request had id 0. Otherwise 0.
+
+  revocations @2 :List(Storage.Revocation);
+  # The resulting revocation list, if the request had a revocationChange.
 }
 
 struct TransferLeadership {

@@ -317,6 +317,25 @@ struct Configuration {
   # The random seed and the date for the upgrade function of a typed state machine. isAgreed is true
   # if the clocks of a majority confirmed the date. Only a log entry can have these fields. Since
   # format 10. A configuration without them has at most three data words and eight pointers.
+
+  revocations @16 :List(Revocation);
+  # The certificates and tokens that every member rejects, oldest first. Since format 14. A
+  # configuration without them has at most nine pointers.
+}
+
+struct Revocation {
+  # An entry of the cluster's revocation list.
+
+  id @0 :Text;
+  # "key:" and the SHA-256 of a public key, the serial number of a certificate, or the id of a
+  # token, in lowercase hexadecimal digits.
+
+  name @1 :Text;
+  # The name of the holder, or empty if it is unknown.
+
+  source @2 :Data;
+  # The instance id of the node whose own revocation file lists the id, 16 bytes. Empty if an
+  # operator added the entry.
 }
 
 struct SnapshotHeader {

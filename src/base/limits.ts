@@ -503,6 +503,12 @@ export const MEMBERS_MAX = 64;
 /** The removed members that a configuration lists for each cause of removal. */
 export const REMOVALS_MAX = 128;
 
+/**
+ * The encoded size of the cluster's revocation list: about 400 entries. The list is part of each
+ * configuration, so it must fit in the header of a snapshot.
+ */
+export const REVOCATIONS_BYTES_MAX: number = 44 * KIB;
+
 /** Voters in a cluster that uses discovery. The handshake has space for only this many. */
 export const INITIAL_VOTERS_MAX = 9;
 

@@ -100,6 +100,9 @@ export const handOver: unique symbol = Symbol.for("raft.handOver");
 /** The method of `RaftClient` that sends a call to the leader's service. */
 export const sendCall: unique symbol = Symbol.for("raft.sendCall");
 
+/** The method of `RaftClient` that changes or reads the cluster's revocation list. */
+export const sendRevocations: unique symbol = Symbol("sendRevocations");
+
 /** The function of `Raft` that runs a SQL read on its node. A release before 0.9 lacks it. */
 export const directRead: unique symbol = Symbol.for("raft.directRead");
 

@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../mod.ts";
 import { newSecret } from "../../src/core/transport/cluster_secret.ts";
+import { Credentials } from "../../src/core/transport/credentials.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
@@ -104,6 +105,13 @@ function statusOf(port: number, options: { path: string; ca: string; token?: str
   });
 }
 
+async function sharedKeyId(secret: string): Promise<string> {
+  const { clock, network, files } = await detectRuntime();
+  const credentials = new Credentials({ secret }, { clock, network, files, holder: "client" });
+  await credentials.read();
+  return credentials.certificateFacts!.own.ids![0]!;
+}
+
 /** Returns the command lines of a process and its descendants. Only Linux has these files. */
 function commandLines(pid: number): string {
   if (!existsSync(`/proc/${pid}/task`)) return "";
@@ -184,6 +192,50 @@ describe("a cluster with a secret", () => {
     assert.equal(await statusOf(page, { path: "/livez", ca }), 200);
     assert.equal(documentOf(await site.run("doctor -o json")).problems, 0);
   });
+
+  itWithSite(
+    "revokes credentials without a file, and keeps the list through a disaster",
+    async (site) => {
+      const [api] = await findFreePorts(1) as [number];
+      site.addresses = site.addresses.slice(0, 2);
+      const flags = ["--api", `127.0.0.1:${api}`, "--api-allow-host", "lb.example"];
+      const node = site.node(1, flags);
+      await node.start(["--bootstrap"]);
+      await site.ok("put key value");
+      await site.ok("tls client web --role reader --out web");
+      const [ca, token] = [
+        await site.ok("secret ca"),
+        (await site.ok("tls token ci --role reader")).trim(),
+      ];
+      const access = async () => [
+        (await site.run("get key --tls-dir web")).exit,
+        await statusOf(api, { path: "/v1/kv/key", ca, token }),
+      ];
+      assert.deepEqual(await access(), [0, 200]);
+      assertExit(await site.run(`tls revoke ${token} --tls-dir web`), 8);
+      assertExit(await site.run(`tls revoke ${await sharedKeyId(site.secret)}`), 10);
+      for (const what of ["web", token]) await site.ok(`tls revoke ${what}`);
+      assert.deepEqual(await access(), [8, 401]);
+      assert.ok(!existsSync(site.path("tls")));
+
+      const lost = site.node(2, ["--join", site.addresses[0]!]);
+      await lost.start();
+      await site.ok("wait member 2 voter");
+      await site.ok("snapshot save saved.snapshot");
+      await lost.kill();
+      for (const repair of ["recover apply --confirm raft", "snapshot restore saved.snapshot"]) {
+        await node.stop();
+        if (repair.startsWith("snapshot")) rmSync(site.path("1"), { recursive: true });
+        await site.ok(`${repair} --data 1 --id 1`);
+        await node.start();
+        assert.deepEqual(await access(), [8, 401], repair);
+      }
+      const { revoked } = documentOf(await site.run("tls revoked -o json"));
+      assert.deepEqual(revoked.map(({ name }: { name: string }) => name), ["web", "ci"]);
+      for (const { id } of revoked) await site.ok(`tls revoke --undo ${id}`);
+      assert.deepEqual(await access(), [0, 200]);
+    },
+  );
 
   itWithSite("never starts without it, and changes no file when it refuses", async (site) => {
     const start = `start --id 1 --bootstrap --data 1 --listen ${site.addresses[0]}`;

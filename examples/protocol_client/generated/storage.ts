@@ -218,7 +218,7 @@ export class HardState extends __S {
     override toString(): string { return "HardState_" + super.toString(); }
 }
 export class Configuration extends __S {
-    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(40, 9) };
+    static override readonly _capnp = { displayName: "Configuration", id: "f544d5f8dc394e70", size: new __O(40, 10) };
     static _Voters: capnp.ListCtor<Member>;
     static _VotersOld: capnp.ListCtor<Member>;
     static _Learners: capnp.ListCtor<Member>;
@@ -227,6 +227,7 @@ export class Configuration extends __S {
     static _Spares: capnp.ListCtor<MemberId>;
     static _RemovedAutomatically: capnp.ListCtor<MemberId>;
     static _RemovedByOperator: capnp.ListCtor<MemberId>;
+    static _Revocations: capnp.ListCtor<Revocation>;
     adoptVoters(value: capnp.Orphan<capnp.List<Member>>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownVoters(): capnp.Orphan<capnp.List<Member>> { return __S.disown(this.getVoters()); }
     getVoters(): capnp.List<Member> { return __S.getList(0, Configuration._Voters, this); }
@@ -291,7 +292,27 @@ export class Configuration extends __S {
     setWallMs(value: bigint): void { __S.setUint64(24, value, this); }
     getIsAgreed(): boolean { return __S.getBit(256, this); }
     setIsAgreed(value: boolean): void { __S.setBit(256, value, this); }
+    adoptRevocations(value: capnp.Orphan<capnp.List<Revocation>>): void { __S.adopt(value, __S.getPointer(9, this)); }
+    disownRevocations(): capnp.Orphan<capnp.List<Revocation>> { return __S.disown(this.getRevocations()); }
+    getRevocations(): capnp.List<Revocation> { return __S.getList(9, Configuration._Revocations, this); }
+    hasRevocations(): boolean { return !__S.isNull(__S.getPointer(9, this)); }
+    initRevocations(length: number): capnp.List<Revocation> { return __S.initList(9, Configuration._Revocations, length, this); }
+    setRevocations(value: capnp.List<Revocation>): void { __S.copyFrom(value, __S.getPointer(9, this)); }
     override toString(): string { return "Configuration_" + super.toString(); }
+}
+export class Revocation extends __S {
+    static override readonly _capnp = { displayName: "Revocation", id: "93a15f22eaa98f89", size: new __O(0, 3) };
+    getId(): string { return __S.getText(0, this); }
+    setId(value: string): void { __S.setText(0, value, this); }
+    getName(): string { return __S.getText(1, this); }
+    setName(value: string): void { __S.setText(1, value, this); }
+    adoptSource(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(2, this)); }
+    disownSource(): capnp.Orphan<capnp.Data> { return __S.disown(this.getSource()); }
+    getSource(): capnp.Data { return __S.getData(2, this); }
+    hasSource(): boolean { return !__S.isNull(__S.getPointer(2, this)); }
+    initSource(length: number): capnp.Data { return __S.initData(2, length, this); }
+    setSource(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(2, this)); }
+    override toString(): string { return "Revocation_" + super.toString(); }
 }
 export class SnapshotHeader extends __S {
     static override readonly _capnp = { displayName: "SnapshotHeader", id: "e1c77548b808390e", size: new __O(40, 3) };
@@ -341,3 +362,4 @@ Configuration._Drained = capnp.CompositeList(MemberId);
 Configuration._Spares = capnp.CompositeList(MemberId);
 Configuration._RemovedAutomatically = capnp.CompositeList(MemberId);
 Configuration._RemovedByOperator = capnp.CompositeList(MemberId);
+Configuration._Revocations = capnp.CompositeList(Revocation);

@@ -133,6 +133,8 @@ export interface PeerCertificate {
   readonly expiresAtMs: number;
   /** The ids that revoke this certificate: that of its public key, and its serial number. */
   readonly ids?: readonly string[];
+  /** The name of the cluster, if `raft tls` issued the certificate with a CA of its own. */
+  readonly cluster?: string;
 }
 
 /** Information about one locally configured certificate. */

@@ -42,6 +42,7 @@ const CRITICAL: readonly FindingCode[] = [
 const INFO: readonly FindingCode[] = [
   "drained",
   "uninitialized_node",
+  "revocation_local",
   "other_cluster",
   "other_cluster_suspected",
   ...INFO_NOTE_CODES,
@@ -53,6 +54,7 @@ const NON_BLOCKING: readonly FindingCode[] = [
   "work_paused",
   "sql_extensions_differ",
   "leader_not_archiving",
+  "revocations_differ",
   "backup_key",
   "memory_low",
   // No wait can bring the lost writes back.

@@ -17,6 +17,11 @@ export const USE_SAME_ARCHIVE: HealthAction = action(
   "start all servers with the same --backup, --archive-keys and --archive-keep",
 );
 
+export const SHARE_REVOCATIONS: HealthAction = action(
+  "check_node",
+  "finish the upgrade of every node, or copy revoked.txt to every node",
+);
+
 export const LOAD_SAME_EXTENSIONS: HealthAction = action(
   "check_node",
   "start all servers with the same --sql-extensions",

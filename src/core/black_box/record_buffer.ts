@@ -26,9 +26,15 @@ const TERM_RUNS_MAX = 16;
 /** These fields hold application data, which the core does not read. They are recorded as null. */
 const OPAQUE: ReadonlySet<string> = new Set(["source", "data", "dataChecksum"]);
 
-/** Serializes a value for the flight recorder, with null in place of its opaque fields. */
+/**
+ * Serializes a value for the flight recorder, with null in place of its opaque fields. It omits the
+ * revocation list, which the core does not read, and which could fill the recorder.
+ */
 export function jsonOf(value: unknown): string {
-  return JSON.stringify(value, (name, field) => OPAQUE.has(name) ? null : field);
+  return JSON.stringify(value, (name, field) => {
+    if (name === "revocations") return undefined;
+    return OPAQUE.has(name) ? null : field;
+  });
 }
 
 export class RecordBuffer {

@@ -60,7 +60,13 @@ import {
 import { captureForInvariants, checkStateInvariants, checkStepInvariants } from "./invariants.ts";
 import { stepTransferLeadership, stepTransferTimer } from "./leadership_transfer.ts";
 import type { IndexedConfiguration } from "./membership.ts";
-import { isCaughtUp, isUp, maybeUpgrade, stepChangeMembership } from "./membership_change.ts";
+import {
+  isCaughtUp,
+  isUp,
+  maybeUpgrade,
+  stepChangeMembership,
+  stepSetRevocations,
+} from "./membership_change.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { isOutOfSpace, stepPropose } from "./own_entries.ts";
 import {
@@ -364,6 +370,8 @@ export class Consensus {
         return this.#stepMessage(input.from, input.message);
       case "propose":
         return stepPropose(state, input);
+      case "setRevocations":
+        return stepSetRevocations(state, input);
       case "changeMembership":
         return stepChangeMembership(state, input);
       case "timer":

@@ -29,7 +29,14 @@ import {
 } from "../../base/errors.ts";
 import { TAIL_CACHE_BYTES_MAX, UNIT_BYTES_MAX } from "../../base/limits.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
-import { EntryKind, type Index, type LogTimeMs, type NodeId, type Term } from "../../base/types.ts";
+import {
+  EntryKind,
+  type Index,
+  type LogTimeMs,
+  type NodeId,
+  type Revocation,
+  type Term,
+} from "../../base/types.ts";
 import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
@@ -469,6 +476,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       !transport.isConnected(id)
     );
     return this.leaderRequests.changeMembership(request, unconnected);
+  }
+
+  setRevocations(revocations: readonly Revocation[], basedOn: Index): Promise<Index> {
+    if (this.#stopped) return Promise.reject(this.#shutdownError());
+    return this.leaderRequests.setRevocations(revocations, basedOn);
   }
 
   /** The query's sink is called exactly once. */

@@ -6,7 +6,7 @@
  */
 import { ProtocolError } from "../../base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../base/limits.ts";
-import type { DialingRuntime, TimerHandle } from "../../base/runtime/runtime.ts";
+import type { DialingRuntime, PeerCertificate, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 import { ByteBuilder } from "../wire/format/byte_builder.ts";
 import { decodeClientMessage, writeClientMessage } from "../wire/messages/client_codec.ts";
@@ -26,18 +26,24 @@ export interface NodeCall {
   readonly signal?: AbortSignal;
 }
 
+export interface NodeCallResult {
+  readonly reply: HelloReply;
+  /** The response to the request, or null if no request was sent. */
+  readonly answer: ClientMessage | null;
+  /** The certificate that the node has presented, if any. */
+  readonly certificate?: PeerCertificate | null | undefined;
+}
+
 /**
  * Connects to a node, performs the handshake, sends one request, and closes the connection.
  *
- * @returns The handshake response (`reply`), and the response to the request (`answer`), which is
- * null if no request was sent.
  * @throws {NetworkError} If the node is unreachable.
  * @throws {ProtocolError} If the response times out, or the other side is not a Raft node.
  */
 export async function callNode(
   runtime: DialingRuntime,
   { address, hello, request, connectTimeoutMs, timeoutMs, signal }: NodeCall,
-): Promise<{ readonly reply: HelloReply; readonly answer: ClientMessage | null }> {
+): Promise<NodeCallResult> {
   let expire = (): void => {};
   const expired = new Promise<never>((_, reject) => {
     expire = () => reject(new ProtocolError(`no response within ${timeoutMs} ms`));
@@ -52,9 +58,10 @@ export async function callNode(
     },
   });
   const pending = dial.result.then(async (connection) => {
-    const { reply } = connection;
+    const { reply, stream: { certificate } } = connection;
     const message = request(reply);
-    return { reply, answer: message === null ? null : await sendAndReceive(connection, message) };
+    const answer = message === null ? null : await sendAndReceive(connection, message);
+    return { reply, answer, certificate };
   });
   signal?.addEventListener("abort", expire);
   // Destroy the socket on failure. An unresponsive node may never close its side, and a graceful

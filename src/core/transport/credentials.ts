@@ -106,6 +106,9 @@ export class Credentials {
   readonly #options: CredentialsOptions;
   readonly #listeners = new Set<(current: TlsOptions) => void>();
   #currentTls: TlsOptions | null = null;
+  #ownRevokedIds: ReadonlySet<string> = new Set();
+  /** The list of each cluster, by its name. Nodes of several clusters can share one port. */
+  readonly #clusterLists = new Map<string, readonly string[]>();
   #revokedIds: ReadonlySet<string> = new Set();
   #hasReadList = false;
   #secretReader: SecretReader | null = null;
@@ -128,9 +131,30 @@ export class Credentials {
     return this.#currentTls;
   }
 
-  /** The ids on the revocation list. */
+  /** The ids on this side's own revocation list, and on that of its cluster. */
   get revokedIds(): ReadonlySet<string> {
     return this.#revokedIds;
+  }
+
+  /** The ids in this side's revocation file, or in the option `revoked`. */
+  get ownRevokedIds(): ReadonlySet<string> {
+    return this.#ownRevokedIds;
+  }
+
+  /** Replaces the ids that a cluster has revoked. Call this after the first `read`. */
+  setClusterRevocations(cluster: string, ids: readonly string[]): void {
+    if (ids.join() === (this.#clusterLists.get(cluster) ?? []).join()) return;
+    this.#clusterLists.set(cluster, ids);
+    this.#activate(this.#currentTls!, this.#ownRevokedIds);
+  }
+
+  /** Makes `other` enforce the lists of the clusters too. Returns a function that ends this. */
+  shareRevocations(other: Credentials): () => void {
+    const share = (): void => {
+      for (const [cluster, ids] of this.#clusterLists) other.setClusterRevocations(cluster, ids);
+    };
+    share();
+    return this.subscribe(share);
   }
 
   /** The ids of the keys that all holders of a secret share. Empty without a secret. */
@@ -182,8 +206,9 @@ export class Credentials {
     });
     // A reload may have found the list in the meantime.
     if (content === null || this.#hasReadList) return false;
-    const revoked = new Set([...this.#revokedIds, ...readRevocationList(content, copyPath).keys()]);
-    if (revoked.size === this.#revokedIds.size) return false;
+    const own = this.#ownRevokedIds;
+    const revoked = new Set([...own, ...readRevocationList(content, copyPath).keys()]);
+    if (revoked.size === own.size) return false;
     this.#activate(this.#currentTls!, revoked);
     return true;
   }
@@ -206,18 +231,20 @@ export class Credentials {
     const list = await valueOrFailure(this.#readRevoked());
     const failure = set.failure ?? list.failure;
     if (failure !== undefined && before === null) throw failure;
-    const revoked = list.value ?? this.#revokedIds;
-    const isNew = Boolean(set.value) || revoked.size !== this.#revokedIds.size ||
-      [...revoked].some((id) => !this.#revokedIds.has(id));
+    const own = this.#ownRevokedIds;
+    const revoked = list.value ?? own;
+    const isNew = Boolean(set.value) || revoked.size !== own.size ||
+      [...revoked].some((id) => !own.has(id));
     if (set.value) this.certificateFacts = set.value.facts;
     if (isNew) this.#activate(set.value?.tls ?? before!, revoked);
     if (failure !== undefined) throw failure;
     return isNew;
   }
 
-  #activate(tls: TlsOptions, revoked: ReadonlySet<string>): void {
-    const current = this.#currentTls = { ...tls, revoked: [...revoked] };
-    this.#revokedIds = revoked;
+  #activate(tls: TlsOptions, ownRevoked: ReadonlySet<string>): void {
+    this.#ownRevokedIds = ownRevoked;
+    this.#revokedIds = new Set([...ownRevoked, ...[...this.#clusterLists.values()].flat()]);
+    const current = this.#currentTls = { ...tls, revoked: [...this.#revokedIds] };
     this.connections.recheckAll();
     for (const listener of this.#listeners) listener(current);
   }
@@ -252,7 +279,7 @@ export class Credentials {
       return new Set(entries.keys());
     } catch (cause) {
       if (!(cause instanceof FileError)) throw cause;
-      const isOptional = source.revokedFile === undefined && this.#revokedIds.size === 0;
+      const isOptional = source.revokedFile === undefined && this.#ownRevokedIds.size === 0;
       if (isOptional && cause.code === "ENOENT") return null;
       throw new RevocationListError(path, cause.message, { cause });
     }

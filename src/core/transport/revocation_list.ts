@@ -26,7 +26,10 @@ export class RevocationListError extends InvalidRequestError {
   constructor(path: string, reason: string, options?: ErrorOptions) {
     super(`Cannot use "${path}" as a revocation list: ${reason}`, {
       ...options,
-      fix: [`copy the whole ${REVOKED_FILE} from the directory of the CA, and make it readable`],
+      fix: [
+        `restore the whole file, and make it readable; an empty list is the single line "${LIST_END}"`,
+        "if you have never used the file, do not name it: raft tls revoke needs none",
+      ],
     });
   }
 }

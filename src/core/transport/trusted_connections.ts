@@ -65,6 +65,13 @@ export class TrustedConnections {
     for (const stream of this.#openStreams) this.#checkTrust(stream);
   }
 
+  /** Gracefully closes the matching connections of clients. Those of peers stay open. */
+  dismissClients(matches: (peer: PeerCertificate) => boolean, reason: string): void {
+    for (const stream of this.#openStreams) {
+      if (stream.certificate && matches(stream.certificate)) dismissals.get(stream)?.(reason);
+    }
+  }
+
   #trustCheckingHandler(stream: ByteStream, handler: ByteStreamHandler): ByteStreamHandler {
     let isChecked = false;
     return {

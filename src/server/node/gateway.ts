@@ -11,6 +11,7 @@ import type { CallReadings, NodeReadings } from "../../core/observability/node_r
 import type { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
+import type { ClientAdmission } from "./clients/client_admission.ts";
 import type { NodeAddresses } from "./port/named_listener.ts";
 import type { Port } from "./port/port.ts";
 import type { ApiOptions, EtcdOptions } from "./options/node_options.ts";
@@ -32,6 +33,7 @@ export interface ServingNode extends Deps {
   /** Null if the node runs a custom state machine. */
   readonly store: KeyValueStore | null;
   readonly access: AccessControl;
+  readonly admission: ClientAdmission;
 }
 
 /** Listens before the node opens its data directory, and stops with the node's main port. */

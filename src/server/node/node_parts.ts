@@ -21,6 +21,7 @@ import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import { TcpTransport } from "../../core/transport/tcp_transport.ts";
 import { BackupService } from "./backup_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
+import { ClientAdmission } from "./clients/client_admission.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
 import { ActiveRules } from "./clients/active_rules.ts";
 import { BootstrapGuard } from "./cluster/bootstrap_guard.ts";
@@ -34,6 +35,7 @@ import { AddressUpdater } from "./cluster/address_updater.ts";
 import { PeerAddresses } from "./cluster/peer_addresses.ts";
 import { Replacement } from "./cluster/replacement.ts";
 import { retireNode } from "./cluster/retire_node.ts";
+import { RevocationSync } from "./clients/revocation_sync.ts";
 import { RevisionFloor } from "./cluster/revision_floor.ts";
 import { SupersededCluster } from "./cluster/superseded_cluster.ts";
 import type { Dependencies } from "./dependencies.ts";
@@ -216,6 +218,8 @@ function createRecoveryParts(deps: Deps & MemberParts): RecoveryParts {
 interface ClientParts {
   readonly accessRules: ActiveRules;
   readonly access: AccessControl;
+  readonly revocationSync: RevocationSync;
+  readonly admission: ClientAdmission;
   readonly clientService: ClientService;
   /** Null unless the store has a service on the leader. */
   readonly leaderRunner: LeaderRunner | null;
@@ -234,11 +238,13 @@ function createClientParts(
     logger,
     machine: storedAccess,
     rules: accessRules,
-    members: () => deps.members.all,
+    members: () => deps.members.known,
     hasTls: port.certificate !== null,
     hasDatabase: store.database !== null,
     sessionOwner: (session) => gate.sessionOwner(session),
   });
+  const revocationSync = new RevocationSync(withOwnSignal(deps));
+  const admission = new ClientAdmission({ ...deps, revocationSync });
   // A rank is the priority of a connection when the port reaches its connection limit.
   port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
   if (store.calls !== null) port.memory.largeRequests.copies = REQUEST_COPIES.sql;
@@ -249,6 +255,7 @@ function createClientParts(
     node: deps.requests,
     port,
     access,
+    admission,
     retire: (request) => retireNode({ ...deps, backups: deps.backups.schedule, record }, request),
     warn: (event, text) => logger.warn(text, { event }),
   });
@@ -260,7 +267,7 @@ function createClientParts(
   };
   const leaderRunner = startService &&
     new LeaderRunner({ ...deps, access, startService, resign }, store);
-  return { accessRules, access, clientService, leaderRunner };
+  return { accessRules, access, revocationSync, admission, clientService, leaderRunner };
 }
 
 /** Returns the function that starts the store's service on the leader, or null if it has none. */
@@ -354,6 +361,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.forkWatch,
     deps.cloneAlarm,
     deps.members,
+    deps.revocationSync,
     deps.configuredPeers,
     keyValueStore === null ? {} : new QuotaWatch(deps, keyValueStore),
     watchMemory(deps),

@@ -15,7 +15,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
-import type { Clock, Network } from "../../base/runtime/runtime.ts";
+import type { Clock, Network, PeerCertificate } from "../../base/runtime/runtime.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
@@ -35,6 +35,8 @@ interface ShownNode extends DataNode {
   /** The hosts at which the node is reached. */
   readonly hosts: readonly string[];
   readonly client: RaftClient;
+  readonly credentials?: Credentials | undefined;
+  viewerCertificate?(certificate: PeerCertificate): NonNullable<PageRequest["certificate"]>;
   readings(): NodeReadings;
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]>;
 }
@@ -118,11 +120,14 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     client: () => node?.client ?? null,
     node: () => node,
   });
-  const respond = async (path: string, request: PageRequest): Promise<Page> =>
-    await browserPages.respond(path, request) ?? await pages.respond(path, request);
   const members = (): Address[] => node?.readings().status.members.map((one) => one.address) ?? [];
   const knownHosts =
     (): string[] => [...options.allowedHosts, ...[listen!, ...members()].map(hostOf)];
+  const respond = async (path: string, received: PageRequest): Promise<Page> => {
+    const request = withAdmittedCertificate(received, node);
+    return await browserPages.respond(path, request) ?? await pages.respond(path, request);
+  };
+  let stopFollowingList = (): void => {};
   const server = listen === undefined ? null : await NamedListener.open(parseAddress(listen), {
     routes: network.routes,
     clock,
@@ -151,6 +156,8 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
       history.follow(client);
+      stopFollowingList();
+      if (tls && started.credentials) stopFollowingList = started.credentials.shareRevocations(tls);
       if (!isFollowed) void server?.follow({ own: started.address, all: members });
       isFollowed = true;
     },
@@ -160,9 +167,17 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     },
     fetch: (request) => fetchPage(request, { respond, basePath }),
     async close() {
+      stopFollowingList();
       watcher?.close();
       history.pause();
       await server?.close();
     },
   };
+}
+
+/** Without a node, the pages show no data, so the certificate stays as it is. */
+function withAdmittedCertificate(request: PageRequest, node: ShownNode | null): PageRequest {
+  const { certificate } = request;
+  if (certificate === undefined || "reason" in certificate) return request;
+  return { ...request, certificate: node?.viewerCertificate?.(certificate) ?? certificate };
 }

@@ -2,7 +2,7 @@
  * Authorizes requests for the pages that reveal more than names, addresses and numbers. A request
  * is accepted if it has either of these:
  *
- * - A TLS client certificate with the role `operator`, or without a role.
+ * - A TLS client certificate with the role `operator`, or that of a member.
  * - The token, as `Authorization: Bearer TOKEN`, as `Raft-Token: TOKEN`, or as the password of HTTP
  *   Basic authentication.
  *
@@ -86,8 +86,9 @@ export function cachedReader(
 function rejectionReason(certificate: NonNullable<PageRequest["certificate"]>): string | null {
   if ("reason" in certificate) return operatorRequiredMessage(certificate.reason);
   const { name, role } = callerOf(certificate)!;
-  if (role === null || role === "operator") return null;
-  return operatorRequiredMessage(`the certificate of "${name}" has the role ${role}`);
+  if (role === "operator") return null;
+  const has = role === null ? "no role" : `the role ${role}`;
+  return operatorRequiredMessage(`the certificate of "${name}" has ${has}`);
 }
 
 function decodeTrimmed(bytes: Uint8Array): string {

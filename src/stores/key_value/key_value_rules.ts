@@ -285,7 +285,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   }
 
   #requireOperator(what: string): Missing | null {
-    const isAllowed = this.#callerRules === null && (this.#caller?.role ?? null) === null;
+    const isAllowed = this.#callerRules === null && this.#caller === null;
     return isAllowed ? null : { may: "operate", what };
   }
 

@@ -107,7 +107,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
   },
   "SETUP": {
     "secret new, secret ca": () => import("./commands/secret_command.ts"),
-    "tls ca, tls issue, tls host, tls client, tls token, tls revoke, tls check": () =>
+    "tls ca, tls issue, tls host, tls client, tls token, tls revoke, tls revoked, tls check": () =>
       import("./commands/tls/tls_command.ts"),
     "config show, config check, config schema": () => import("./commands/config_command.ts"),
     "completion, man, help, version": () => import("./commands/help_command.ts"),

@@ -127,7 +127,7 @@ describe("callNode", () => {
     const world = await start("asked", replyBytes(replyOf(2)));
     const times = { connectTimeoutMs: 1_000, timeoutMs: 1_000 };
     const outcome = await world.settle(callNode(world.node, { ...question, ...times }));
-    assert.deepEqual(outcome, { reply: replyOf(2), answer: null });
+    assert.deepEqual(outcome, { reply: replyOf(2), answer: null, certificate: null });
     await world.until(() => world.peer.last.isClosed);
   });
 

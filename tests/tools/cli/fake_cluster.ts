@@ -1,4 +1,4 @@
-import { sendCall } from "../../../src/client/proposer.ts";
+import { sendCall, sendRevocations } from "../../../src/client/proposer.ts";
 import type { Cluster, KeyValueAccess } from "../../../src/tools/cli/cluster_client.ts";
 import type { Membership } from "../../../src/client/administration/membership.ts";
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
@@ -239,6 +239,10 @@ export class FakeCluster implements Cluster {
   leader(): Promise<{ id: number; address: string; term: number }> {
     this.#record("leader", {});
     return Promise.resolve({ id: 1, address: "127.0.0.1:7238", term: 3 });
+  }
+
+  [sendRevocations](): Promise<never> {
+    return Promise.reject(new Error("The fake cluster has no revocation list"));
   }
 
   [sendCall](_call: Uint8Array, _options: object): Promise<Uint8Array> {

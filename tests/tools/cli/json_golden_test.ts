@@ -35,6 +35,7 @@ const encoder = new TextEncoder();
 /** These commands need real processes. sql_command_test.ts pins the JSON of the SQL commands. */
 const UNCOVERED = [
   "sql clear-alarm",
+  "tls revoked",
   "sql import",
   "sql export",
   "sql kill",

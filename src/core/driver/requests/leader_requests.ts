@@ -15,7 +15,7 @@ import {
   type RaftError,
   RefusedError,
 } from "../../../base/errors.ts";
-import type { Index, NodeId } from "../../../base/types.ts";
+import type { Index, NodeId, Revocation } from "../../../base/types.ts";
 import type { Inbox } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import { describeRefusal } from "./change_advice.ts";
@@ -78,6 +78,15 @@ export class LeaderRequests {
       const change: PendingChange = { resolve, reject };
       this.#pendingChanges.add(change);
       this.#driver.push({ type: "changeMembership", ...request, unconnected, source: change });
+    });
+  }
+
+  /** Resolves after the list is committed. Fails if the configuration `basedOn` is outdated. */
+  setRevocations(revocations: readonly Revocation[], basedOn: Index): Promise<Index> {
+    return new Promise((resolve, reject) => {
+      const change: PendingChange = { resolve, reject };
+      this.#pendingChanges.add(change);
+      this.#driver.push({ type: "setRevocations", revocations, basedOn, source: change });
     });
   }
 

@@ -21,6 +21,8 @@ import type {
   MachineVersions,
   MemberChange,
   NodeId,
+  Revocation,
+  RevocationChange,
   Term,
 } from "../../../base/types.ts";
 import type {
@@ -124,6 +126,12 @@ export interface MembershipOutcome {
   readonly configurationIndex: Index;
   /** The assigned node id. Set only if a joining node asked the cluster to choose its id. */
   readonly givenId?: NodeId;
+  /**
+   * After a `revocationChange`: the resulting list.
+   *
+   * @ignore
+   */
+  readonly revocations?: readonly Revocation[] | undefined;
 }
 
 /** A set of membership changes that take effect atomically. */
@@ -154,6 +162,12 @@ export interface MembershipRequest {
   readonly isAutomatic?: boolean;
   /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
+  /**
+   * Changes or reads the cluster's revocation list. `changes` must then be empty.
+   *
+   * @ignore
+   */
+  readonly revocationChange?: RevocationChange | undefined;
 }
 
 /** The result of a successful leadership transfer. */

@@ -49,10 +49,9 @@ import {
   EntryKind,
   type Index,
   type LogTimeMs,
-  machineVersionOf,
   type NodeId,
+  successorOf,
   type Term,
-  withMachineVersion,
 } from "../../../base/types.ts";
 import {
   decodeConfiguration,
@@ -278,10 +277,7 @@ async function applyRecovery(
     identity.members.find(({ id }) => id === nodeId);
   const self = { id: nodeId, address: known?.address ?? "", instanceId: target.instanceId };
   const toSingleMember = (before: Configuration): Configuration =>
-    withMachineVersion(
-      configurationOf([self], extent.configuration.format),
-      machineVersionOf(before),
-    );
+    successorOf(before, configurationOf([self], extent.configuration.format));
   let kept = snapshot;
   if (snapshot !== null && snapshot.clusterId !== target.clusterId) {
     const { clusterId } = target;

@@ -33,9 +33,8 @@ import {
   configurationOf,
   FORMAT_MAX,
   type Index,
-  machineVersionOf,
   type NodeId,
-  withMachineVersion,
+  successorOf,
 } from "../../../base/types.ts";
 import {
   createMarkerFile,
@@ -174,7 +173,7 @@ async function buildRestoredDirectory(
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
   const toSingleMember = (before: Configuration): Configuration =>
-    withMachineVersion(configurationOf(members, before.format), machineVersionOf(before));
+    successorOf(before, configurationOf(members, before.format));
   const { later } = options;
   const meta = {
     ...from,

@@ -69,8 +69,11 @@ export const PART_HEADER_BYTES = 16;
 
 export const TRAILER_BYTES: number = PART_HEADER_BYTES + 32;
 
-/** A larger file header is treated as corruption. */
-const SNAPSHOT_HEADER_BYTES_MAX: number = 64 * 1024;
+/**
+ * A larger file header is treated as corruption. The label of an encrypted backup holds the header
+ * in base64, so this must stay below three quarters of `LABEL_HEAD_BYTES`.
+ */
+const SNAPSHOT_HEADER_BYTES_MAX: number = 92 * 1024;
 
 const MAGIC = "snapshot";
 const CHUNK = 1;

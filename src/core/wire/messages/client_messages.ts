@@ -17,6 +17,8 @@ import type {
   MemberAction,
   MemberChange,
   NodeId,
+  Revocation,
+  RevocationChange,
   SnapshotId,
   Term,
 } from "../../../base/types.ts";
@@ -218,7 +220,7 @@ export interface ErrorResponse extends Envelope<"errorAnswer">, CodedReason {
 
 /** Applies one or more membership changes atomically. Only the leader accepts this request. */
 export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
-  /** Must not be empty. */
+  /** Empty if and only if `revocationChange` is set. */
   readonly changes: readonly MemberChange[];
   /** If true, applies the changes even if the resulting voters have no reachable quorum. */
   readonly force: boolean;
@@ -232,6 +234,8 @@ export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   readonly isAutomatic?: boolean;
   /** For `rejoin`: true if the data directory belongs to a witness. */
   readonly isWitness?: boolean;
+  /** Changes or reads the cluster's revocation list. Requires format 14. */
+  readonly revocationChange?: RevocationChange | undefined;
 }
 
 export interface MembershipResponse extends Envelope<"membershipAnswer"> {
@@ -239,6 +243,8 @@ export interface MembershipResponse extends Envelope<"membershipAnswer"> {
   readonly configurationIndex: Index;
   /** Present only if the leader assigned the node id. */
   readonly givenId?: NodeId | undefined;
+  /** After a `revocationChange`: the resulting list, unless it is empty. */
+  readonly revocations?: readonly Revocation[] | undefined;
 }
 
 export interface TransferLeadershipRequest extends Envelope<"transferLeadership"> {

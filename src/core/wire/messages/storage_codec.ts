@@ -24,6 +24,7 @@ import {
   type MachineKind,
   type Member,
   type NodeId,
+  REVOCATION_FORMAT,
   type SnapshotId,
   SPARE_FORMAT,
   type Stamp,
@@ -61,6 +62,7 @@ import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
 import { BOOTSTRAP_STATE, type BootstrapState, MEMBERS } from "./bootstrap_state.ts";
 import { RECOVERIES } from "./recovery_codec.ts";
+import { REVOCATION_LIST } from "./revocation_codec.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again
@@ -299,11 +301,18 @@ const REMOVAL_FIELDS = structCodec<
   storageConfigurationLayout,
   { removedAutomatically: omittable(memberIds), removedByOperator: omittable(memberIds) },
 );
+const REVOCATION_FIELDS = structCodec<Pick<Configuration, "revocations">>(
+  storageConfigurationLayout,
+  { revocations: omittable(REVOCATION_LIST) },
+);
 const STAMP_FIELDS = structCodec<Stamp>(storageConfigurationLayout, {
   seed: text,
   wallMs: integer,
   isAgreed: bool,
 });
+
+/** The size of a configuration whose newest fields are those of the stamp. */
+const STAMPED_SIZE: StructSize = { dataWords: 5, pointers: 9 };
 
 const SNAPSHOT_HEADER = structCodec<SnapshotHeader>(storageSnapshotHeaderLayout, {
   formatVersion: uint32,
@@ -349,8 +358,9 @@ export function encodeConfiguration(
   configuration: Configuration,
   stamp?: Stamp | null,
 ): Uint8Array {
+  const isStampLast = stamp && configuration.revocations === undefined;
   return buildFramed(
-    stamp ? storageConfigurationLayout : configurationStructSize(configuration),
+    isStampLast ? STAMPED_SIZE : configurationStructSize(configuration),
     (root) => {
       writeConfiguration(root, configuration);
       if (stamp) STAMP_FIELDS.write(root, stamp);
@@ -366,8 +376,9 @@ export function decodeUpgradeStamp(bytes: Uint8Array): Stamp | null {
 
 /** Older formats omit the newer fields. */
 function configurationStructSize(
-  { format, removedAutomatically, removedByOperator }: Configuration,
+  { format, removedAutomatically, removedByOperator, revocations }: Configuration,
 ): StructSize {
+  if (revocations !== undefined) return storageConfigurationLayout;
   if (format === FORMAT_MIN) return { dataWords: 0, pointers: 4 };
   if (format < WITNESS_FORMAT) return { dataWords: 1, pointers: 5 };
   if (format < SPARE_FORMAT) return { dataWords: 2, pointers: 5 };
@@ -410,6 +421,9 @@ function writeConfiguration(root: StructWriter, configuration: Configuration): v
     SPARE_FIELDS.write(root, { spares, lastId });
   }
   if (format >= SPARE_FORMAT) REMOVAL_FIELDS.write(root, configuration);
+  if (configuration.revocations === undefined) return;
+  assert(format >= REVOCATION_FORMAT, () => `format ${format} cannot store a revocation list`);
+  REVOCATION_FIELDS.write(root, configuration);
 }
 
 function readConfiguration(root: StructView): Configuration {
@@ -432,6 +446,7 @@ function readConfiguration(root: StructView): Configuration {
     ...(spares.length > 0 && { spares }),
     ...(lastId > 0 && { lastId }),
     ...(format >= SPARE_FORMAT && REMOVAL_FIELDS.read(root)),
+    ...(format >= REVOCATION_FORMAT && REVOCATION_FIELDS.read(root)),
     voters,
     votersOld,
     learners,

@@ -27,7 +27,13 @@ import { browserRequestProblem } from "./browser_guard.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
 import { PROBES, serveProbe, withoutDetails } from "./probes.ts";
-import { Problem, PROBLEM_TYPE, protocolProblem, unauthenticated } from "./problems.ts";
+import {
+  errorToProblem,
+  Problem,
+  PROBLEM_TYPE,
+  protocolProblem,
+  unauthenticated,
+} from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
 import { isSqlRequest, SQL_PATH, sqlErrorResponse, type SqlRoutes } from "./sql_requests.ts";
 import type { TokenVerifier } from "./token_verifier.ts";
@@ -42,6 +48,9 @@ const REJECTED_GRACE_MS = 1_000;
 
 /** How long a SQL request waits for a starting node. Drivers and proxies do not retry a 503. */
 const START_WAIT_MS = 60_000;
+
+/** How long any other request waits for the revocation list of a joining node. */
+const LIST_WAIT_MS = 5_000;
 
 /** The state that all connections share after the node has started. */
 export interface SharedApiState extends Omit<RouterContext, "cluster" | "clock"> {
@@ -185,8 +194,10 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       const refusal = isSql ? this.#refusal({ hasToken }) : null;
       const isStarting = refusal?.code === "shutdown";
       if (isStarting && !hasWaited && SQL_PATH.test(exchange.path)) {
-        return void this.#handleAfterStart(exchange);
+        return void this.#handleAfterStart(exchange, START_WAIT_MS);
       }
+      const hasCredential = hasToken || !!this.stream.certificate;
+      if (hasCredential && !hasWaited && this.#waitsForList(exchange, isSql)) return;
       if (isStarting || refusal?.code === "overloaded") {
         return void this.#rejectSql(exchange, sqlRoutes!, refusal);
       }
@@ -208,11 +219,22 @@ export class ApiConnection implements BufferHolder, WatchConnection {
     serveProbe(exchange, isTrusted ? page : withoutDetails(page));
   }
 
-  async #handleAfterStart(exchange: Http1Exchange): Promise<void> {
+  /** Defers the request, and returns true, if a joining node still lacks the revocation list. */
+  #waitsForList(exchange: Http1Exchange, isSql: boolean): boolean {
+    const host = this.#served?.host;
+    if (host === undefined || host.admission.missingListError() === null) return false;
+    // A node that no leader has admitted yet may never get the list.
+    if (!isSql && host.driver() === null) return false;
+    void this.#handleAfterStart(exchange, isSql ? START_WAIT_MS : LIST_WAIT_MS);
+    void host.admission.listArrival.then(() => this.#endStartWait?.());
+    return true;
+  }
+
+  async #handleAfterStart(exchange: Http1Exchange, waitMs: number): Promise<void> {
     const { clock } = this.#context;
     if (this.#rejectedClientTimer !== null) clock.clearTimer(this.#rejectedClientTimer);
     this.#rejectedClientTimer = null;
-    const timer = clock.setTimer(() => this.#endStartWait?.(), START_WAIT_MS);
+    const timer = clock.setTimer(() => this.#endStartWait?.(), waitMs);
     await new Promise<void>((resolve) => this.#endStartWait = resolve);
     clock.clearTimer(timer);
     this.#endStartWait = null;
@@ -290,8 +312,10 @@ export class ApiConnection implements BufferHolder, WatchConnection {
     // The earlier requests have ended, because a connection handles one request at a time.
     if (this.#clients.size >= CLIENTS_MAX) this.#releaseClients();
     const { host, forwarders, commandIds } = this.#served!;
-    const { access, clock, driver, requests } = host;
+    const { access, admission, clock, driver, requests } = host;
     const certificate = token === null ? this.stream.certificate : null;
+    const error = token === null ? admission.errorFor(certificate) : admission.missingListError();
+    if (error !== null) this.#reject(errorToProblem(error));
     const caller = token === null
       ? access.callerOf(certificate, { forwarding: "none" })
       : { name: token.name, role: token.role };

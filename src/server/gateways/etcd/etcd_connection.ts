@@ -26,10 +26,10 @@ import { HOST_FIX } from "../http/http_advice.ts";
 import type { BufferHolder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
 import { warnIfUnprotected } from "../http/http1/resending_clients.ts";
-import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
+import { type EtcdError, etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
 import { handleGrpc } from "./protocols/grpc_calls.ts";
-import { handleHttp } from "./protocols/json_gateway.ts";
+import { handleHttp, sendError } from "./protocols/json_gateway.ts";
 
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
@@ -47,6 +47,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
   readonly #knownHosts: EtcdConnectionOptions["knownHosts"];
   /** Created on the first call, because the client's identity is not known earlier. */
   #context: CallContext | null = null;
+  #isAdmitted = false;
   #releaseClient: () => void = () => {};
   /** Closes the connection of a rejected client that does not send a request. */
   #rejectedClientTimer: TimerHandle | null = null;
@@ -102,6 +103,8 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
       call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${this.#refusalFix}`);
       return this.stop();
     }
+    const error = this.#admissionError(call.client);
+    if (error !== null) return call.finish(error.status, error.message);
     handleGrpc(call, this.#ensureCallContext(call.client));
   }
 
@@ -120,6 +123,9 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
     // If this node cannot serve calls, drop the connection so that the client tries another node.
     // The client would treat an error response as final.
     if (exchange.method === "POST" && !this.#acceptsCalls()) return this.cut();
+    // The pages for health and metrics have no data, and probes must reach a joining node.
+    const error = exchange.method === "POST" ? this.#admissionError(exchange.client) : null;
+    if (error !== null) return sendError(exchange, error);
     warnIfUnprotected(exchange, this.#gateway.logger);
     const metrics = () => this.#gateway.metrics();
     handleHttp(exchange, { ...this.#ensureCallContext(exchange.client), metrics });
@@ -149,6 +155,12 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
   #armRejectedClientTimer(): void {
     const { clock } = this.#gateway.httpOptions;
     this.#rejectedClientTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
+  }
+
+  #admissionError(peer: HttpClient): EtcdError | null {
+    const error = this.#isAdmitted ? null : this.#gateway.admissionError(peer);
+    this.#isAdmitted = error === null;
+    return error;
   }
 
   #ensureCallContext(peer: HttpClient): CallContext {

@@ -17,6 +17,8 @@ import type { HttpClient, HttpOptions, HttpResponse } from "../http/calls.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { EtcdNode } from "./cluster/etcd_node.ts";
+import type { EtcdError } from "./etcd_error.ts";
+import { raftErrorToEtcd } from "./cluster/refusal.ts";
 import { NodeAdministration } from "./cluster/node_administration.ts";
 import { ServedCalls } from "./etcd_calls.ts";
 import { etcdCalls } from "./services/catalogue.ts";
@@ -53,6 +55,12 @@ export class EtcdGateway {
   get httpOptions(): Pick<HttpOptions, "clock" | "limitReports"> {
     const { clock, port } = this.#host;
     return { clock, limitReports: port.limitReports };
+  }
+
+  /** Returns null if the node serves this client. */
+  admissionError({ certificate }: HttpClient): EtcdError | null {
+    const error = this.#host.admission.errorFor(certificate);
+    return error && raftErrorToEtcd(error);
   }
 
   /**

@@ -50,7 +50,7 @@ import {
   type RulesState,
 } from "./access_decision.ts";
 import { type AuditedClient, AuditLog, clientFields } from "./audit_log.ts";
-import { callerOf, isNodeCertificate, isOwnJoinRequest } from "./caller.ts";
+import { callerOf, isIssuedToNode, isNodeCertificate, isOwnJoinRequest } from "./caller.ts";
 import type { ActiveRules } from "./active_rules.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -108,8 +108,8 @@ export class AccessControl {
   }
 
   /**
-   * Returns null for an anonymous client. A node counts as an operator, unless it forwards requests
-   * for the caller in its handshake.
+   * Returns null for an anonymous client. A member counts as an operator, unless it forwards
+   * requests for the caller in its handshake.
    */
   callerOf(
     certificate: PeerCertificate | null | undefined,
@@ -155,18 +155,12 @@ export class AccessControl {
     return new AuditLog(this.#options.logger, this.#options.machine, client);
   }
 
-  /** A false result is not counted or logged as a denial. */
-  mayReadEverything(certificate: PeerCertificate): boolean {
-    const caller = this.callerOf(certificate, { forwarding: "none" });
-    return decideAccess("openSnapshot", new CallerFacts(caller, this.#options), NO_BYTES) === null;
-  }
-
   /** Returns the highest connection rank that a certificate supports. */
   maxRankFor(certificate: PeerCertificate): Rank {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     // A joining node is not a member yet, so its certificate cannot be matched to an address.
     const mayBeJoining = certificate.isForServers && caller?.role === null;
-    if (this.isNodeCertificate(certificate) || mayBeJoining) return "peer";
+    if (isIssuedToNode(certificate) || mayBeJoining) return "peer";
     const facts = new CallerFacts(caller, this.#options);
     return decideAccess("transferLeadership", facts, NO_BYTES) === null ? "operator" : "client";
   }
@@ -201,7 +195,7 @@ class CallerFacts implements AccessFacts {
   readonly #rules: AccessControlOptions["rules"];
 
   constructor(caller: Caller | null, { machine, rules }: AccessControlOptions) {
-    this.role = caller?.role ?? null;
+    this.role = caller === null ? null : caller.role ?? "writer";
     this.machine = machine?.judgeOf(caller, () => rules.access) ?? null;
     this.#rules = rules;
   }

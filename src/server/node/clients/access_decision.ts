@@ -19,7 +19,9 @@ export type RequestKind =
   /** The cached result of a command. */
   | "replay"
   /** A command that replaces the access rules. */
-  | "setRules";
+  | "setRules"
+  /** A request that changes or reads the revocation list. */
+  | "revoke";
 
 /**
  * What a node knows about the cluster's access rules.
@@ -32,6 +34,7 @@ export type RequestKind =
 export type RulesState = "none" | "known" | "exist" | "unknown";
 
 export interface AccessFacts {
+  /** Null for an anonymous client. A credential without a role counts as a writer. */
   readonly role: Role | null;
   readonly rules: RulesState;
   /** Checks a request against the rules. Null if the state machine does not support rules. */
@@ -60,6 +63,7 @@ export function decideAccess(
   const { role, rules, machine } = facts;
   if (role === "operator") return null;
   if (kind === "setRules") return { may: "operate", what: "the access rules" };
+  if (kind === "revoke") return { may: "operate", what: "the revocation list" };
   if (role === null && rules === "none") return null;
   const lacksRules = rules === "exist" || rules === "unknown";
   const cannotWrite = lacksRules || (machine === null && role === "reader");

@@ -8,6 +8,7 @@
  * @module
  */
 import { RaftError } from "../../../base/errors.ts";
+import type { RevocationChange } from "../../../base/types.ts";
 import type { ProposalSink } from "../../../core/driver/requests/requests.ts";
 import type { LogFields, Logger } from "../../../core/observability/logger.ts";
 import { isSessionControl } from "../../../core/state_machine/exactly_once/command_id.ts";
@@ -79,18 +80,29 @@ export class AuditLog {
         }).catch((error) => this.#logIfOutcomeUnknown(action, error, details));
         return outcome;
       },
-      changeMembership: (request) =>
-        this.record("change_membership", leader.changeMembership(request), {
-          changes: request.changes.map(({ action, id, address }) =>
-            `${action} ${id} ${address}`.trim()
-          ).join(", "),
-          force: request.force,
-        }),
+      changeMembership: (request) => {
+        const outcome = leader.changeMembership(request);
+        const { changes, force, revocationChange } = request;
+        if (revocationChange !== undefined) {
+          return this.#recordRevocations(outcome, revocationChange);
+        }
+        const texts = changes.map(({ action, id, address }) => `${action} ${id} ${address}`.trim());
+        return this.record("change_membership", outcome, { changes: texts.join(", "), force });
+      },
       transferLeadership: (target) =>
         this.record("transfer_leadership", leader.transferLeadership(target), {
           ...(target !== null && { target }),
         }),
     };
+  }
+
+  #recordRevocations<Result>(
+    outcome: Promise<Result>,
+    { add, remove }: RevocationChange,
+  ): Promise<Result> {
+    if (add.length + remove.length === 0) return outcome;
+    const [revoked, undone] = [add, remove].map((list) => list.map(({ id }) => id).join(", "));
+    return this.record("change_revocations", outcome, { revoked: revoked!, undone: undone! });
   }
 
   #auditingSink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {

@@ -25,18 +25,22 @@ export function callerOf(certificate: PeerCertificate | null | undefined): Calle
 }
 
 /**
- * True if the certificate belongs to a node. A node's certificate is a server certificate with the
- * common name `node-ID`. Another name also qualifies if the certificate is valid for a member's
- * address and has no role.
+ * True for a server certificate with the common name `node-ID`. Another name also qualifies if the
+ * certificate lists a host and has no role.
  */
+export function isIssuedToNode(certificate: PeerCertificate): boolean {
+  if (!certificate.isForServers) return false;
+  return nodeNamedBy(certificate) !== null ||
+    (certificate.hosts.length > 0 && roleOf(certificate) === null);
+}
+
+/** True if the certificate belongs to one of the members, by its name or by their address. */
 export function isNodeCertificate(
   certificate: PeerCertificate | null | undefined,
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): certificate is PeerCertificate {
-  if (!certificate?.isForServers) return false;
-  if (nodeNamedBy(certificate) !== null) return true;
-  return roleOf(certificate) === null &&
-    members.some((member) => dialerProblem(certificate, member) === null);
+  if (!certificate || !isIssuedToNode(certificate)) return false;
+  return members.some((member) => dialerProblem(certificate, member) === null);
 }
 
 /**

@@ -166,7 +166,8 @@ export class Forwarder implements LeaderRequests {
     if (link === null) return await this.#options.node.changeMembership(request);
     const message = { ...request, type: "changeMembership" as const, correlationId: 0 };
     const answer = await this.#request(link, message, "membershipAnswer");
-    return { configurationIndex: answer.configurationIndex };
+    const { configurationIndex, revocations } = answer;
+    return { configurationIndex, ...(revocations && { revocations }) };
   }
 
   async transferLeadership(target: NodeId | null): Promise<TransferResult> {

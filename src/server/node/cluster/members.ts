@@ -120,6 +120,12 @@ export class Members {
     return view === null ? [] : allMembers(view.latest.configuration);
   }
 
+  /** Like `all`, but a removed member stays until its removal is committed. */
+  get known(): readonly Member[] {
+    const committed = this.membership?.committed?.configuration;
+    return committed === undefined ? this.all : [...this.all, ...allMembers(committed)];
+  }
+
   /** True if the latest configuration includes this node. */
   get isMember(): boolean {
     const view = this.membership;

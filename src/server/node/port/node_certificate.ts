@@ -62,7 +62,11 @@ export class NodeCertificate {
   /** The node's runtime, with a network that uses TLS. */
   readonly runtime: Runtime;
   /** The summary of the revocation list for the node's status. */
-  revocations: NonNullable<NodeStatus["revocations"]> = { count: 0, digest: "" };
+  revocations: NonNullable<NodeStatus["revocations"]> = {
+    count: 0,
+    digest: "",
+    followsCluster: true,
+  };
   readonly #options: NodeCertificateOptions;
   readonly #clock: Clock;
   readonly #credentials: Credentials;
@@ -119,6 +123,10 @@ export class NodeCertificate {
   /** False if the application passes the certificates as text. */
   get isFromFiles(): boolean {
     return !("ca" in this.#options.tls);
+  }
+
+  get credentials(): Credentials {
+    return this.#credentials;
   }
 
   /** The ids of the revoked certificates and tokens. */
@@ -259,10 +267,11 @@ export class NodeCertificate {
     const count = this.revokedIds.size;
     const digest = count === 0 ? "" : revocationDigest(this.revokedIds);
     if (digest === this.revocations.digest) return false;
-    this.revocations = { count, digest };
+    this.revocations = { ...this.revocations, count, digest };
     this.#options.logger.info("Loaded the revocation list", {
       event: "revocation_list_loaded",
-      ...this.revocations,
+      count,
+      digest,
     });
     return true;
   }

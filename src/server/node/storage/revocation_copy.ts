@@ -1,5 +1,5 @@
 /**
- * Keeps a copy of the revocation list in the data directory. If the list is missing at the next
+ * Keeps a copy of the node's revocation file in the data directory. If the list is missing at the next
  * start, the node loads this copy, and so admits no revoked certificate or token.
  *
  * A revocation takes effect before it is saved, so a full disk cannot delay it.
@@ -44,7 +44,11 @@ export class RevocationCopy {
   async #trySave(): Promise<void> {
     const { directory, logger, runtime } = this.#deps;
     try {
-      await saveRevokedIds(runtime.files, directory.path, this.#certificate.revokedIds);
+      await saveRevokedIds(
+        runtime.files,
+        directory.path,
+        this.#certificate.credentials.ownRevokedIds,
+      );
       this.#isFailing = false;
     } catch (error) {
       if (!this.#isFailing) {

@@ -52,7 +52,7 @@ type DataDocument = LiveTables | LiveRows | LiveState | KeysFailure;
 
 /** Sends a call in the name of `callers`. Without a follower, the call goes to the leader. */
 type SendAs = (
-  callers: readonly Caller[],
+  callers: readonly (Caller | null)[],
   request: Uint8Array,
   follower?: LeaderHint,
 ) => Promise<Uint8Array>;
@@ -183,7 +183,7 @@ function sqlSender(sendAs: SendAs, { callers }: Viewer): Send {
     });
 }
 
-function operatorSender(sendAs: SendAs, operators: readonly Caller[]): Operate {
+function operatorSender(sendAs: SendAs, operators: readonly (Caller | null)[]): Operate {
   return async (call, follower) => {
     if (operators.length === 0) throw new DeniedError(OPERATORS_ONLY);
     return parseReply(await sendAs(operators, encodeOperatorCall(call), follower));
@@ -191,10 +191,9 @@ function operatorSender(sendAs: SendAs, operators: readonly Caller[]): Operate {
 }
 
 async function readState(sendAs: SendAs, viewer: Viewer): Promise<LiveState> {
-  // Every role may export typed state, but the leader accepts this call only from an operator. The
-  // roles are therefore removed: typed state has no access rules, and without rules, a caller
-  // without a role counts as an operator.
-  const callers = viewer.callers.map(({ name }) => ({ name, role: null }));
+  // Every role may export typed state, which has no access rules, but the leader accepts this call
+  // only from an operator.
+  const callers = viewer.callers.map(({ name }): Caller => ({ name, role: "operator" }));
   const reply = await sendAs(callers, encodeOperatorCall({ action: READ_STATE }));
   // The reply is null if the state is too large for the page.
   const json = parseReply<string | null>(reply);
@@ -209,14 +208,11 @@ function jsonEscape(character: string): string {
 }
 
 /**
- * Returns the identities that the leader may accept as operators. It accepts one without a role
- * only while no access rule exists. Without TLS, no client has a role, so the viewer has none
- * either.
+ * Returns the identities that the leader may accept as operators. Without TLS, every client is
+ * anonymous, so the viewer is too. The leader accepts that while no access rule exists.
  */
-function possibleOperators({ callers }: Viewer, usesTls: boolean): Caller[] {
-  return usesTls
-    ? callers.filter(({ role }) => role === "operator" || role === null)
-    : callers.map(({ name }) => ({ name, role: null }));
+function possibleOperators({ callers }: Viewer, usesTls: boolean): (Caller | null)[] {
+  return usesTls ? callers.filter(({ role }) => role === "operator") : callers.map(() => null);
 }
 
 /**

@@ -19,9 +19,9 @@ export type CallingNode = Requests & { readonly runtime: Runtime };
 interface ViewerCall {
   /**
    * The viewer's identities: one for the page's token, one for a client certificate, or both. Their
-   * permissions can differ, so if the cluster denies one, the next is tried.
+   * permissions can differ, so if the cluster denies one, the next is tried. Null is anonymous.
    */
-  readonly callers: readonly Caller[];
+  readonly callers: readonly (Caller | null)[];
   readonly request: Uint8Array;
   readonly signal: AbortSignal;
   /** Default: the leader. Retries wait for a leader, so a call to a follower is not retried. */
@@ -62,7 +62,7 @@ export async function callAsViewer(node: CallingNode, call: ViewerCall): Promise
 /** Uses a connection of its own, so that an abort can end the call by closing it. */
 async function sendOnce(
   node: CallingNode,
-  caller: Caller,
+  caller: Caller | null,
   { request, signal, follower }: ViewerCall,
 ): Promise<Uint8Array> {
   const target = follower ?? node.leader;

@@ -10,7 +10,7 @@
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import { rulesFor } from "../../../stores/key_value/key_value_rules.ts";
-import { callerOf, isNodeCertificate } from "../../node/clients/caller.ts";
+import { callerOf } from "../../node/clients/caller.ts";
 import {
   credentialsRequiredMessage,
   CROSS_ORIGIN,
@@ -38,8 +38,7 @@ export async function authenticateViewer(request: PageRequest, guard: PageGuard)
   const { certificate } = request;
   const problem = certificateProblem(request);
   if (certificate && !("reason" in certificate) && problem === undefined) {
-    const caller = callerOf(certificate)!;
-    callers.push(isNodeCertificate(certificate, []) ? { ...caller, role: "operator" } : caller);
+    callers.push(callerOf(certificate)!);
   }
   const refusal = callers.length > 0
     ? null

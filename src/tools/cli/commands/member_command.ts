@@ -31,6 +31,7 @@ import {
 import { priorityNotes } from "../cluster/priority_notes.ts";
 import { probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
+import { lockOutNotes } from "../cluster/removal_advice.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
 import { credentialFlags, withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
@@ -247,7 +248,7 @@ export const memberRemove = declareCommand({
     return {
       document: { id, address, configurationIndex },
       text: `node ${id} at ${address} is no longer a member`,
-      notes: witnessNotes(membership, id),
+      notes: [...witnessNotes(membership, id), ...await lockOutNotes(context, { id, address })],
     };
   },
 });
@@ -285,7 +286,7 @@ export const memberReplace = declareCommand({
       );
     }
     const membership = await fetchMembership(context);
-    requireMember(membership, old);
+    const removed = requireMember(membership, old);
     const members = membership.members.filter((member) => member.id !== old);
     const others = { ...membership, members };
     checkNewMember(context, { membership, id, address, replacedId: old });
@@ -311,6 +312,7 @@ export const memberReplace = declareCommand({
       ],
       notes: [
         ...isWitness ? [] : witnessNotes(membership, old),
+        ...await lockOutNotes(context, removed),
         ...startNotes(next, isWitness),
       ],
     };

@@ -56,8 +56,8 @@ const DATA: readonly Need[] = ["read", "write", "readAll"];
 const ALL: readonly Need[] = [...DATA, "operate", "rules"];
 
 const PEOPLE: readonly Person[] = [
-  { name: "app", role: null, free: [...DATA, "operate"], ruled: ["read", "write"] },
-  { name: "backup", role: null, free: [...DATA, "operate"], ruled: ["read", "readAll"] },
+  { name: "app", role: null, free: DATA, ruled: ["read", "write"] },
+  { name: "backup", role: null, free: DATA, ruled: ["read", "readAll"] },
   { name: "anonymous", role: null, free: [...DATA, "operate"], ruled: [] },
   { name: "app-reader", role: "reader", free: ["read", "readAll"], ruled: ["read"] },
   { name: "app-writer", role: "writer", free: DATA, ruled: ["read", "write"] },
@@ -152,6 +152,10 @@ function expected(
   [name, need]: Attempt,
   { person, rules, place }: { person: Person; rules: Rules; place: Place },
 ): readonly Outcome[] {
+  // A joining node lacks the revocation list, so it serves no credential.
+  if (place === "joining" && person.name !== "anonymous" && need !== "nothing") {
+    return name in PAGES ? ["denied"] : ["unavailable"];
+  }
   // The pages read the rules from a server, together with the keys.
   const isPage = name in PAGES;
   const lacksRules = !isPage &&
@@ -162,8 +166,8 @@ function expected(
     : rules === "rules"
     ? person.ruled
     : person.free;
-  // The overview also shows events, which the roles reader and writer may not see.
-  const isHidden = name === "/live" && (person.role === "reader" || person.role === "writer");
+  // The overview also shows events, which need an operator or the web token.
+  const isHidden = name === "/live" && person.role !== "operator" && person.name !== "anonymous";
   const isAllowed = need === "nothing" || (granted.includes(need) && !isHidden);
   // A follower redirects some requests, but a gateway forwards them.
   const isGateway = !/^(propose|changeMembership|transferLeadership)/.test(name);

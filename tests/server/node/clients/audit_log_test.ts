@@ -73,7 +73,7 @@ describe("the audit log", () => {
   it("records administrative actions from every port", async () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
-    const bob = world.client("bob");
+    const bob = world.client("bob", "operator");
     const { clusterId } = world.node(leader);
     const changes = [{
       action: "addLearner",

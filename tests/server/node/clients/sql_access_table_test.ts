@@ -75,7 +75,7 @@ function permissionsOf(
   granted: readonly Permission[] | null,
 ): readonly Permission[] {
   if (role === "operator") return [...DATA, "operate", "rules"];
-  if (granted === null && role === null) return [...DATA, "operate"];
+  if (granted === null && name === "anonymous") return [...DATA, "operate"];
   const byRule = granted === null ? DATA : name.startsWith("app") ? granted : [];
   return byRule.filter((one) => role !== "reader" || READS.includes(one));
 }
@@ -237,24 +237,24 @@ describe("access to a SQL cluster", () => {
     await world.pass(500);
     const request = { ...NATIVE.retire[1], type: "retire" } as const;
     assert.equal(
-      await world.settle(world.send(world.client("app"), world.follower, request)),
+      await world.settle(world.send(world.client("anonymous"), world.follower, request)),
       "no_quorum",
     );
     const reply = world.clientAt(world.follower, "app")[sendCall](pipelineOf(["SELECT"]), {});
     assert.match(textOf(await world.settle(reply)), /"list"/);
   });
 
-  it("is not denied for good by a joining node, unless the role forbids the request", async () => {
+  it("is not denied for good by a joining node", async () => {
     const world = await open();
     await world.startJoining();
-    const send = (type: keyof typeof NATIVE, role: Role | null) => {
+    const send = (type: keyof typeof NATIVE, name: string) => {
       const request = { ...NATIVE[type][1], type } as OutgoingRequest;
-      return world.settle(world.send(world.client(`app-${role}`, role), 4, request));
+      return world.settle(world.send(world.client(name), 4, request));
     };
     for (const type of ["triggerSnapshot", "retire", "openSnapshot", "openRecording"] as const) {
-      assert.equal(await send(type, null), "no_quorum", type);
+      assert.equal(await send(type, "anonymous"), "no_quorum", type);
+      assert.equal(await send(type, "app"), "no_quorum", type);
     }
-    assert.equal(await send("retire", "writer"), "denied");
   });
 
   it("opens again on the witness after the leader has rebuilt its state", async () => {
@@ -275,7 +275,7 @@ describe("access to a SQL cluster", () => {
     await world.pass(3_000);
     const request = { type: "triggerSnapshot", correlationId: 0 } as const;
     assert.notEqual(
-      await world.settle(world.send(world.client("app"), WITNESS, request)),
+      await world.settle(world.send(world.client("anonymous"), WITNESS, request)),
       "denied",
     );
   });

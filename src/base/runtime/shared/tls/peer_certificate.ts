@@ -53,13 +53,17 @@ export type TlsSide = keyof typeof USES;
 
 /** Extracts the names, key usage, expiry and revocation ids from a peer's certificate. */
 export function readPeerCertificate(
-  certificate: Pick<RawCertificate, "subject" | "valid_to" | "raw">,
+  certificate:
+    & Pick<RawCertificate, "subject" | "valid_to" | "raw">
+    & Partial<Pick<RawCertificate, "issuer">>,
 ): PeerCertificate {
-  const { subject, valid_to: expiry, raw } = certificate;
+  const { subject, issuer = {}, valid_to: expiry, raw } = certificate;
+  const organization = toStringArray(subject["O"]).at(-1) ?? "";
+  const ids = revocationIds(raw);
   const names = readExtension(raw, SUBJECT_ALTERNATIVE_NAME) ?? [];
   return {
     commonName: commonNameOf(subject),
-    organization: toStringArray(subject["O"]).at(-1) ?? "",
+    organization,
     units: toStringArray(subject["OU"]),
     hosts: names.flatMap(({ tag, content }) => {
       if (tag === DNS_NAME) return [new TextDecoder().decode(content)];
@@ -69,8 +73,18 @@ export function readPeerCertificate(
     }),
     isForServers: keyUsageAllows("listener", raw),
     expiresAtMs: Date.parse(expiry),
-    ids: revocationIds(raw),
+    ids,
+    ...(isIssuedByRaft(issuer, ids[1]) && { cluster: organization }),
   };
+}
+
+/**
+ * Recognizes the subject that `raft tls ca` writes, and the length of our serial numbers. With any
+ * other CA, the organization does not name a cluster.
+ */
+function isIssuedByRaft(issuer: DistinguishedName, serial: string): boolean {
+  const hasOnlyTwoFields = Object.keys(issuer).length === 2;
+  return hasOnlyTwoFields && commonNameOf(issuer) === `${issuer["O"]} CA` && serial.length === 32;
 }
 
 /** Returns the key id and the serial number of a DER certificate. See revocation_list.ts. */

@@ -103,14 +103,20 @@ function isCaCertificate(certificate: X509Certificate): boolean {
 }
 
 function extractCertificateFacts(certificate: X509Certificate): CertificateFacts {
-  const { subject, validFrom, validTo, raw } = certificate;
+  const { validFrom, validTo, raw } = certificate;
+  const [subject, issuer] = [parseName(certificate.subject), parseName(certificate.issuer)];
+  const parts = { subject, issuer, "valid_from": validFrom, "valid_to": validTo, raw };
+  return { ...readPeerCertificate(parts), startsAtMs: Date.parse(validFrom) };
+}
+
+/** Parses a distinguished name that has one `TYPE=VALUE` on each line. */
+function parseName(text: string): Record<string, string[]> {
   const names: Record<string, string[]> = {};
-  for (const line of subject.split("\n")) {
+  for (const line of text.split("\n")) {
     const [type = "", ...name] = line.split("=");
     (names[type] ??= []).push(name.join("="));
   }
-  const parts = { subject: names, "valid_from": validFrom, "valid_to": validTo, raw };
-  return { ...readPeerCertificate(parts), startsAtMs: Date.parse(validFrom) };
+  return names;
 }
 
 function parsePemCertificates(what: string, text: string): X509Certificate[] {

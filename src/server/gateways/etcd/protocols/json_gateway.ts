@@ -113,7 +113,7 @@ async function readRequest<Request>(
   }
 }
 
-function sendError(exchange: HttpExchange, { status, message }: EtcdError): void {
+export function sendError(exchange: HttpExchange, { status, message }: EtcdError): void {
   const body = JSON.stringify({ error: message, message, code: status });
   exchange.respond(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
 }

@@ -1,5 +1,5 @@
 /**
- * Compares the revocation lists of the nodes with each other, and with the client's own list.
+ * Compares the revocation lists of the nodes with each other, and with the client's own file.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const NAME = "revocation";
 
-const COPY_FIX = `copy ${REVOKED_FILE} from the CA's directory to the TLS directory of every node`;
+const COPY_FIX = `until every node is upgraded, copy ${REVOKED_FILE} to each node's TLS directory`;
 
 type ReportedRevocations = Pick<NodeStatus, "nodeId" | "revocations">;
 
@@ -34,21 +34,23 @@ export function checkRevocations(
   const lists = [...groups].map(([list, ids]) => `${formatNodeIds(ids)}: ${list}`).join("; ");
   const fix = statuses.some(({ revocations }) => revocations === undefined)
     ? [COPY_FIX, "upgrade each node that does not support revocation, and start it with TLS"]
-    : [COPY_FIX];
+    : ["find the node that lags or is not upgraded: raft health", COPY_FIX];
   if (groups.size > 1) {
     const message =
       `the revocation lists differ, so a node may accept a revoked credential: ${lists}`;
     return [problem(NAME, { message, fix })];
   }
   const local = describeRevocations({ count: own.size, digest: revocationDigest(own) });
-  if (own.size === 0 || local === first) {
+  // The cluster's list also has the ids that were revoked without this client's file.
+  const hasMore = own.size < (statuses[0]!.revocations?.count ?? 0);
+  if (own.size === 0 || hasMore || local === first) {
     return [ok(NAME, `the revocation list is the same on ${lists}`)];
   }
   const message = "this client's revocation list differs from that of the nodes; client: " +
     `${local}; ${lists}`;
   return [
     warning(NAME, message, [
-      ...fix,
+      "revoke each missing id on the cluster: raft tls revoke ID",
       "if the client's list is outdated, copy the CA's list to the client too",
     ]),
   ];

@@ -1,6 +1,6 @@
 /**
- * Writes the revocation lists of a CA's directory and of the TLS directories below it. Entries are
- * only ever added, so a list keeps the entries that it got from another CA's directory.
+ * Writes the revocation lists of a CA's directory and of the TLS directories below it. A list keeps
+ * the entries that it got from another CA's directory.
  *
  * @module
  */
@@ -13,14 +13,13 @@ import {
   LockedError,
   type Runtime,
 } from "../../../../base/runtime/runtime.ts";
-import { formatUtcDate } from "../../../../core/transport/certificate_expiry.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
 import {
   LIST_END,
   readRevocationList,
   REVOKED_FILE,
 } from "../../../../core/transport/revocation_list.ts";
-import type { CommandContext, CommandResult } from "../../command.ts";
+import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { parseCertificates } from "../../../../core/x509/certificate.ts";
 import { findChain } from "./certificate_chain.ts";
@@ -53,8 +52,7 @@ export async function readRevocations(files: UserFiles, directory: string): Prom
 export function mergedListText(before: Revocations, added: Revocations): string | null {
   const entries = [...before, ...[...added].filter(([id]) => !before.has(id))];
   if (entries.length === before.size) return null;
-  const lines = entries.map(([id, comment]) => comment === "" ? id : `${id} # ${comment}`);
-  const text = [HEADER, ...lines, LIST_END, ""].join("\n");
+  const text = listText(entries);
   if (new TextEncoder().encode(text).length <= TLS_FILE_BYTES_MAX) return text;
   throw new CommandFailure(`The revocation list would exceed ${TLS_FILE_BYTES_MAX} bytes`, {
     exit: ExitCode.refused,
@@ -62,41 +60,72 @@ export function mergedListText(before: Revocations, added: Revocations): string 
   });
 }
 
-/** Adds a credential to the revocation lists of the CA and of the holders' directories. */
-export async function revoke(
+function listText(entries: readonly (readonly [id: string, comment: string])[]): string {
+  const lines = entries.map(([id, comment]) => comment === "" ? id : `${id} # ${comment}`);
+  return [HEADER, ...lines, LIST_END, ""].join("\n");
+}
+
+export interface ChangedFiles {
+  /** True if the list of the CA has changed. */
+  readonly isNew: boolean;
+  readonly written: readonly string[];
+}
+
+/** Adds an id to the revocation lists of the CA and of the holders' directories. */
+export function addToFiles(
   context: CommandContext,
-  { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },
-): Promise<CommandResult> {
-  const { id, kind, name } = credential;
+  ca: string,
+  { id, comment }: { readonly id: string; readonly comment: string },
+): Promise<ChangedFiles> {
+  return rewriteLists(
+    context,
+    ca,
+    (list, ofCa) => mergedListText(list, ofCa.has(id) ? ofCa : new Map([...ofCa, [id, comment]])),
+  );
+}
+
+/** Removes ids from the revocation lists of the CA and of the holders' directories. */
+export function removeFromFiles(
+  context: CommandContext,
+  ca: string,
+  ids: readonly string[],
+): Promise<ChangedFiles> {
+  return rewriteLists(context, ca, (list) => {
+    const kept = [...list].filter(([id]) => !ids.includes(id));
+    return kept.length === list.size ? null : listText(kept);
+  });
+}
+
+/** `newText` returns null for a list that stays as it is. */
+async function rewriteLists(
+  context: CommandContext,
+  ca: string,
+  newText: (list: Revocations, ofCa: Revocations) => string | null,
+): Promise<ChangedFiles> {
   const { files } = context.host;
-  const runtime = await context.runtime();
-  const directories = [ca, ...await holderDirectories(runtime, ca)];
-  const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
-  const todayText = formatUtcDate(runtime.clock.wallMs());
-  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${todayText}`;
-  const written: string[] = [];
+  const directories = [ca, ...await holderDirectories(await context.runtime(), ca)];
   const lock = await lockRevocationList(context, ca);
-  let isNew: boolean;
   try {
     // Read all lists first, so that nothing is changed if one of them is damaged.
     const lists = await Promise.all(directories.map((one) => readRevocations(files, one)));
-    isNew = !lists[0]!.has(id);
-    const all = new Map(isNew ? [...lists[0]!, [id, comment]] : lists[0]);
-    for (const [position, text] of lists.map((list) => mergedListText(list, all)).entries()) {
+    const texts = lists.map((list) => newText(list, lists[0]!));
+    const written: string[] = [];
+    for (const [position, text] of texts.entries()) {
       if (text === null) continue;
       written.push(`${directories[position]}/${REVOKED_FILE}`);
       await files.replace(written.at(-1)!, text);
     }
+    return { isNew: texts[0] !== null, written };
   } finally {
     await lock.release();
   }
-  const list = `${ca}/${REVOKED_FILE}`;
-  return {
-    document: { id, kind, name, new: isNew, list, files: written },
-    text: [`${isNew ? "revoked" : "already revoked"}: ${what}`, `id: ${id}`],
-    warnings: await wrongIssuerNotes(files, { credential, ca }),
-    notes: [`next: copy ${list} to the TLS directory of every node, then run raft doctor`],
-  };
+}
+
+/** True if `ca` is the directory of a CA, or has certificates below it. */
+export async function keepsRevocations(runtime: Runtime, ca: string): Promise<boolean> {
+  const names = await runtime.files.readDirectory(ca).catch((): string[] => []);
+  if (names.includes("ca.key") || names.includes(REVOKED_FILE)) return true;
+  return names.length > 0 && (await holderDirectories(runtime, ca)).length > 0;
 }
 
 /** Returns the subdirectories that hold the certificate of a node or a client. */
@@ -138,7 +167,7 @@ async function lockRevocationList(context: CommandContext, ca: string): Promise<
 }
 
 /** Detects the directory of another cluster's CA. */
-async function wrongIssuerNotes(
+export async function wrongIssuerNotes(
   files: UserFiles,
   { credential, ca }: { readonly credential: RevokedCredential; readonly ca: string },
 ): Promise<string[]> {

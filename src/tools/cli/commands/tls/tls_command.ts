@@ -320,18 +320,23 @@ export const tlsToken = declareCommand({
 export const tlsRevoke = declareCommand({
   name: "tls revoke",
   isConfirmationOnly: true,
-  summary: "Revoke a certificate or a token",
-  description: "Adds one certificate or token to revoked.txt in the CA's directory, and in the " +
-    "node and client directories below it. Copy that file to the TLS directory of every node. " +
-    "Within 10 seconds, a node then rejects the credential and closes its connections.\n\n" +
-    "Revoking a certificate also revokes all other certificates for the same key. To replace " +
-    "it, use --renew afterwards, which then creates a new key.\n\n" +
-    "If you no longer have the credential, pass the id that was printed when it was issued. " +
-    "A serial number of 32 or 40 hexadecimal digits revokes only that one certificate.",
+  summary: "Revoke a certificate or a token on every node",
+  description:
+    "Run it as an operator of the cluster. Every node then rejects the credential, and " +
+    "closes its connections. A node that is down or joins later gets the list too, and so does " +
+    "a cluster that is restored from a later backup. The certificate of a member cannot be " +
+    "revoked, nor the key that all holders of the secret share.\n\n" +
+    "Revoking a certificate also revokes all other certificates for the same key. If you no " +
+    "longer have the credential, pass the id that was printed when it was issued. A serial " +
+    "number of 32 or 40 hexadecimal digits revokes only that one certificate.\n\n" +
+    "If the directory --ca exists, the command also updates revoked.txt in it and in the " +
+    "directories below it, so that --renew creates a new key. Without credentials and " +
+    "--endpoints, it updates only those files. They take effect after you copy one to a node.",
   examples: {
-    "raft tls revoke tls/web/client.crt": "revoke the certificate of the client web",
+    "raft tls revoke tls/web": "revoke the certificate of the client web",
     "raft tls revoke ci.token": "revoke the token in this file",
     "raft tls revoke 6f1c0b0e5d2a4c7f9e8b3a1d0c5f7e42": "revoke a token by its id",
+    "raft tls revoke --undo tls/web": "accept the certificate again",
   },
   arguments: settings({
     what: text({
@@ -340,16 +345,31 @@ export const tlsRevoke = declareCommand({
     }),
   }),
   options: settings({
+    undo: toggle({ summary: "Accept the credential again" }),
     ca: text({
       placeholder: "DIR",
       summary: "The directory that keeps revoked.txt. It needs no ca.key",
       defaultText: DIRECTORY_DEFAULT,
     }),
   }),
-  async run(context, { arguments: { what }, options: { ca } }) {
+  async run(context, { arguments: { what }, options: { ca, undo } }) {
     const { findCredential } = await import("./revoked_credential.ts");
-    const { revoke } = await import("./revocation_files.ts");
-    return await revoke(context, { credential: await findCredential(context, { what, ca }), ca });
+    const { revoke, undoRevocation } = await import("./revoke_credential.ts");
+    const credential = await findCredential(context, { what, ca });
+    return await (undo ? undoRevocation : revoke)(context, { credential, ca });
+  },
+});
+
+export const tlsRevoked = declareCommand({
+  name: "tls revoked",
+  summary: "List the revoked certificates and tokens",
+  description:
+    "Prints the cluster's revocation list, oldest first. Only an operator may read it. " +
+    "The source of an entry is command for raft tls revoke, or file for a node's revoked.txt.",
+  examples: { "raft tls revoked": "list the ids, for raft tls revoke --undo" },
+  async run(context) {
+    const { listRevocations } = await import("./revoke_credential.ts");
+    return await listRevocations(context);
   },
 });
 
