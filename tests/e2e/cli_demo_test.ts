@@ -80,7 +80,7 @@ describe("raft demo", () => {
   }
 
   it("shows the witness become active and then idle again with --witness", async () => {
-    const words = ["--witness", "--headless", "-o", "json"];
+    const words = ["--witness", "--tls", "--headless", "-o", "json"];
     const { ok, steps } = documentOf(await resultOf(demo(words), ["demo", ...words]));
     assert.equal(ok, true);
     const names = steps.map(({ name }: { name: string }) => name).join(", ");
