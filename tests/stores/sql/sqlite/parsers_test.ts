@@ -11,7 +11,13 @@ import {
   splitStatements,
 } from "../../../../src/stores/sql/text/statement.ts";
 import { findStatement, withoutLiterals } from "../../../../src/stores/sql/text/tokenizer.ts";
-import { canWrap, unwrapRows, wrapQuery } from "../../../../src/stores/sql/sqlite/wrapped_query.ts";
+import {
+  canWrap,
+  unwrapRow,
+  unwrapRows,
+  wrapQuery,
+  wrapReturning,
+} from "../../../../src/stores/sql/sqlite/wrapped_query.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { valuesOf } from "../../../kit/slice.ts";
 import { skip } from "./child_kit.ts";
@@ -133,6 +139,22 @@ describe("the SQL parser", () => {
       ),
       runs,
     );
+  });
+});
+
+describe("wrapReturning", () => {
+  it("returns the same values, and all of a text with a NUL", { skip }, () => {
+    const database = open();
+    database.exec(`CREATE TABLE t (i INTEGER, r REAL, "s s" TEXT, b);
+      INSERT INTO t VALUES (3, 1, '1', x'00'), ('x', NULL, 'A', 2.0)`);
+    const wrappedRows = (sql: string): unknown[] => {
+      const names = prepareNative(database, sql).columns().map(({ name }) => name);
+      return prepareNative(database, wrapReturning(sql, names)).all().map(unwrapRow);
+    };
+    const list = `rowid, *, t.r AS a, json_array(i, r) j, *, (SELECT max(i) FROM t) /* , */`;
+    const sql = `UPDATE t SET i = coalesce(i, 'returning') RETURNING ${list}`;
+    assert.deepEqual(wrappedRows(sql), prepareNative(database, sql).all());
+    assert.deepEqual(wrappedRows(`INSERT INTO t (b) VALUES (char(0, 97)) RETURNING b`), [["\0a"]]);
   });
 });
 

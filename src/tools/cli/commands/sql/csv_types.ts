@@ -22,6 +22,8 @@ const INTEGER = /^(0|-?[1-9]\d*)$/;
 const IDENTIFIER = /^0\d+$/;
 /** Excludes leading zeros, and the plus sign of a phone number. */
 const DECIMAL = /^-?((0|[1-9]\d*)(\.\d+)?|\.\d+)(e[-+]?\d+)?$/i;
+/** Programs print `1.2E+04`. Any other form, such as `12e3`, may be a code. */
+const PRINTED_EXPONENT = /\.\d+e[-+]/i;
 /** Captures the major and the minor number. `120.00` is not a release. */
 const RELEASE = /^(\d+)(?:\.(?!00)(\d{1,3}))?$/;
 /** Few products reach a higher minor number, but many prices end with 50 or 90. */
@@ -121,7 +123,7 @@ class NumberDetector {
   readonly #releases = new ReleaseDetector();
   #firstNonNumber: Cell | undefined;
   #hasLargeInteger = false;
-  #hasExponent = false;
+  #mayHaveCode = false;
   /** True while every dot may separate thousands, as in `12.500`. */
   #mayGroupWithDots: boolean;
 
@@ -136,14 +138,14 @@ class NumberDetector {
     const isNumber = isInteger ? isInt64(text) : DECIMAL.test(text) && fitsFloat(text);
     if (!isNumber) this.#firstNonNumber = { line, text };
     this.#hasLargeInteger ||= isInteger && !Number.isSafeInteger(Number(text));
-    this.#hasExponent ||= /e/i.test(text);
+    this.#mayHaveCode ||= /e/i.test(text) && !PRINTED_EXPONENT.test(text);
     this.#mayGroupWithDots &&= isInteger || THOUSANDS_WITH_DOT.test(text);
     this.#releases.add(text, line);
   }
 
   /** True if the values may also be codes such as `12e3`, releases, or grouped integers. */
   get isAmbiguous(): boolean {
-    return this.#hasExponent || this.#releases.isAmbiguous || this.#mayGroupWithDots;
+    return this.#mayHaveCode || this.#releases.isAmbiguous || this.#mayGroupWithDots;
   }
 
   /** The value that requires the type TEXT, if there is one. */
