@@ -117,8 +117,9 @@ export const exportKeys = declareCommand({
     "takes, and contains every write acknowledged before the command started. With " +
     "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
     "With --from, the command reads a backup and needs no running cluster. It applies the " +
-    "archived changes of keys up to their end or to --at, which needs memory for all keys. With " +
-    "--file and no --at, it reads exactly that backup.\n\n" +
+    "archived changes of keys up to their end or to --at, which needs memory for all keys, and " +
+    "space in TMPDIR for a SQL database. With --file and no --at, it reads exactly that " +
+    "backup.\n\n" +
     "--timeout limits only the time to find a node.",
   examples: {
     "raft export > all.jsonl": "export all keys",

@@ -46,6 +46,8 @@ describe("an export from a backup destination", () => {
     assert.deepEqual(latest, await exported("--at", "33"));
     const named = await exported("--file", nameEndingWith(".snapshot"));
     assert.deepEqual([latest[0], named[0]], ["33", "15"]);
+    const hasLastKey = (output: unknown): boolean => String(output).includes('"key":"last"');
+    assert.deepEqual([hasLastKey(latest[1]), hasLastKey(named[1])], [true, false]);
     assert.notDeepEqual(latest[2], named[2]);
   });
 
