@@ -109,12 +109,14 @@ function testRelease(release: string): void {
   }
 
   const hasKeysBesideSql = !["0.4.0", "0.5.0"].includes(release);
+  const sqlBackupFile = readdirSync(join(FIXTURES, pathOf("sql_backup")))
+    .sort().findLast((name) => name.endsWith(".snapshot"));
   const sqlCases = [
     { name: "sql", expected: "sql" },
     { name: "sql_crashed", expected: "sql" },
     // Without its files, the store must rebuild the database from the snapshot and the log.
     { name: "sql", expected: "sql", without: "machine_state" },
-    { name: "sql_backup", expected: "sql_backup" },
+    { name: "sql_backup", expected: "sql_backup", restore: { file: sqlBackupFile } },
   ];
   for (const { name, expected, ...options } of sqlCases) {
     const source = options.without === undefined ? name : `${name} without ${options.without}`;

@@ -685,7 +685,7 @@ describe("raft sql import --table", () => {
     assert.equal(await typesOf("v"), `${types}\n`);
     await load(bench, "a;b\n12.500;12.500\n800;9.99", "w");
     assert.equal(await typesOf("w"), "TEXT,REAL\n");
-    assert.equal(await bench.sql("SELECT max(c0), max(c4) FROM v"), "10.5|9007199254740993\n");
+    assert.equal(await bench.sql("SELECT max(c0), max(c5) FROM v"), "10.5|9007199254740993\n");
   });
 
   test("stores a quoted empty field as NULL in a column that it made numeric", async (bench) => {
