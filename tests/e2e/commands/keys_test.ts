@@ -48,7 +48,7 @@ describe("raft put, get, incr", () => {
     },
   );
 
-  itWithKeys("fail for a wrong --cluster, but ignore $RAFT_CLUSTER", async (context) => {
+  itWithKeys("fail for a wrong --cluster or $RAFT_CLUSTER", async (context) => {
     const { cluster, prefix } = context;
     const key = `${prefix}name`;
     for (
@@ -65,10 +65,9 @@ describe("raft put, get, incr", () => {
       const output = refused.stdout + refused.stderr;
       assert.match(output, /belongs to cluster \\"e2e\\", not \\"other\\"/);
     }
-    // A user may have exported RAFT_CLUSTER only to start nodes from this shell.
     const environment = { ...cluster.variables, RAFT_CLUSTER: "other" };
     const words = ["put", key, "second", "--if-absent", "-e", cluster.endpoints.join(",")];
-    assertExit(await runRaft(words, { environment }), 0);
+    assertExit(await runRaft(words, { environment }), 8);
   });
 });
 
