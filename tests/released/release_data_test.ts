@@ -110,7 +110,7 @@ function testRelease(release: string): void {
 
   const hasKeysBesideSql = !["0.4.0", "0.5.0"].includes(release);
   const sqlBackupFile = readdirSync(join(FIXTURES, pathOf("sql_backup")))
-    .sort().findLast((name) => name.endsWith(".snapshot"));
+    .sort((a, b) => a < b ? -1 : 1).findLast((name) => name.endsWith(".snapshot"));
   const sqlCases = [
     { name: "sql", expected: "sql" },
     { name: "sql_crashed", expected: "sql" },
