@@ -312,3 +312,16 @@ it("compares SQLite extensions without their order or suffix, and ignores older 
   assert.deepEqual(lacking(["a.so", "b.so"], ["b", "a.dylib"]), []);
   assert.deepEqual(lacking(["a.so"], [], ["a.so"]), ["sql_extensions_differ 2"]);
 });
+
+it("names the nodes that enforce only their own revocation file, and warns if the files differ", () => {
+  const codes = (format: number, ...lists: (readonly [digest: string, isNew: boolean])[]) => {
+    const fields = Object.fromEntries(lists.map(([digest, followsCluster], at) => [
+      at + 1,
+      { format, revocations: { count: 1, digest, followsCluster } },
+    ]));
+    return verdictOf(survey({ fields })).findings.map(({ code, nodes }) => `${code} ${nodes}`);
+  };
+  assert.deepEqual(codes(13, ["a", true], ["a", false], ["a", false]), ["revocation_local 2,3"]);
+  assert.deepEqual(codes(13, ["a", true], ["b", true], ["a", true]), ["revocations_differ 1,2,3"]);
+  assert.deepEqual(codes(14, ["a", true], ["b", true], ["a", true]), []);
+});

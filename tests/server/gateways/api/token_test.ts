@@ -129,15 +129,15 @@ describe("bearer tokens", () => {
     assert.deepEqual(logged.filter((line) => line.includes("eyJ")), []);
   });
 
-  it("denies writes to a token that is named `reader` or has the reader role", async () => {
+  it("denies writes to a token that has the reader role, whatever its name", async () => {
     const statusOf = async (words: string) =>
       (await send("PUT /v1/kv/a", await issue(words))).status;
-    assert.equal(await statusOf("reader"), 403);
+    assert.equal(await statusOf("reader --role reader"), 403);
     assert.equal(await statusOf("operator --role reader"), 403);
   });
 
   it("does not repeat a token in the error if the client sent it in the wrong place", async () => {
-    const token = await issue("ci");
+    const token = await issue("ci --role writer");
     for (const line of [`GET /v1/kv/a?${token}`, `GET /${token}`]) {
       assert.doesNotMatch((await send(line, token)).body, /eyJ/);
     }
@@ -159,7 +159,7 @@ describe("bearer tokens", () => {
       ["PUT /v1/kv/web/c", reader, 403],
       ["GET /v1/kv/web/a", reader, 200],
       ["PUT /v1/kv/b", writer, 403],
-      ["GET /v1/kv/web/a", await issue("operator"), 403],
+      ["GET /v1/kv/web/a", await issue("operator --role writer"), 403],
     ] as const;
     const headers = { connection: "keep-alive", host: "balancer.example" };
     const requests = steps.map(([line, token]) => request(line, token, headers));

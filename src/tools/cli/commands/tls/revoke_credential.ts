@@ -19,6 +19,7 @@ import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import { fetchMembership } from "../../cluster/member_change.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { alignColumns } from "../../format/style.ts";
 import { clusterSelection } from "../../line/cluster_selection.ts";
 import {
   addToFiles,
@@ -122,7 +123,10 @@ export async function listRevocations(context: CommandContext): Promise<CommandR
     source: source === "" ? "command" : "file",
   }));
   const rows = revoked.map(({ id, name, source }) => [name ?? "-", source, id]);
-  return { document: { revoked }, table: { columns: ["NAME", "SOURCE", "ID"], rows } };
+  const columns = ["name", "source", "id"];
+  const lines = alignColumns([columns.map((name) => name.toUpperCase()), ...rows]);
+  const text = rows.length === 0 ? "nothing is revoked" : lines;
+  return { document: { revoked }, text, table: { columns, rows } };
 }
 
 /** False on a machine that only keeps the CA. */
