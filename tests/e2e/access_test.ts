@@ -30,7 +30,7 @@ describe("access", () => {
     const { folder } = cluster;
     const directoryOf = (name: string) => join(folder, "tls", name);
     const words = ["ca", "client root --role operator", "client report --role reader"];
-    for (const line of [...words, "client web", "issue 1 --san 127.0.0.1"]) {
+    for (const line of [...words, "client web --role writer", "issue 1 --san 127.0.0.1"]) {
       assertExit(await runRaft(["tls", ...line.split(" ")], { folder }), 0);
     }
     const [port = 0] = await findFreePorts(1);
