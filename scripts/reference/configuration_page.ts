@@ -53,7 +53,7 @@ A command that runs until it is stopped, such as \`raft watch\` or \`raft top\`,
   exits with code 2, unless a flag gives that setting.
 - The command after \`--\` in \`raft lock\`, \`once\`, \`elect\`, \`lease keep\` and \`watch\` inherits the
   endpoints, the cluster name and the paths of the credentials as variables. It does not inherit
-  \`--timeout\`.
+  \`--timeout\`. If it sets \`RAFT_CONFIG\` to another file, that file is checked like \`--config\`.
 
 ## The --config file
 

@@ -63,6 +63,9 @@ import { flagsOfTls, secretSourceOf, tlsFilesOf } from "./tls_flags.ts";
 import { SECRET_VARIABLE } from "../../base/secret_names.ts";
 import { TLS_PLACEHOLDER, withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 
+/** Matches the commands that run a node or show its settings. A variable may override their file. */
+const NODE_SETTINGS_COMMAND = /^(?:start|config .*)$/;
+
 export interface LineSessionOptions {
   readonly host: HostProcess;
   readonly catalogue: Catalogue;
@@ -365,6 +368,8 @@ export class LineSession {
         fix: ["remove --field"],
       });
     }
+    // The name also selects backups, so it matters even to a command that does not connect.
+    if (!NODE_SETTINGS_COMMAND.test(command.name)) refuseConflictingSources(sources, "cluster");
     const options = resolveSettings(command.options, {
       ...sources,
       flags: parsed.optionFlags,
@@ -534,7 +539,7 @@ export class LineSession {
 }
 
 function connectionSettings(globals: GlobalValues, sources: SettingSources): ConnectionSettings {
-  refuseConflictingSources(sources);
+  refuseConflictingSources(sources, "endpoints");
   const { endpoints, cluster: clusterName = "" } = globals;
   return { endpoints, clusterName, tls: tlsFilesOf(globals) };
 }

@@ -7,6 +7,7 @@
  */
 import type { SettingField } from "../../../core/config/settings.ts";
 import type { CommandContext } from "../command.ts";
+import { INHERITED_CONFIG_VARIABLE } from "../settings/conflicting_sources.ts";
 
 const CREDENTIAL_PATH = /^(?:tls-.*|secret-file)$/;
 
@@ -36,5 +37,7 @@ export function inheritedVariables(context: SelectionContext): Record<string, st
   const hasConfigFlag = context.resolvedGlobals
     .some(({ field, source }) => field.flag === "config" && source === "flag");
   if (hasConfigFlag) variables["RAFT_CONFIG"] = "";
+  variables[INHERITED_CONFIG_VARIABLE] = variables["RAFT_CONFIG"] ??
+    context.host.environment["RAFT_CONFIG"] ?? "";
   return variables;
 }

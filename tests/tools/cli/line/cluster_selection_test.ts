@@ -32,7 +32,23 @@ describe("the command after --", () => {
       RAFT_CLUSTER: "staging",
       RAFT_TLS_DIR: "/here/certs",
       RAFT_CONFIG: "",
+      RAFT_CHILD_CONFIG: "",
     });
+  });
+
+  it("does not let inherited endpoints override a file that it selects in RAFT_CONFIG", async () => {
+    const exitOfChild = async (environment: Record<string, string>): Promise<number> => {
+      const flags = { endpoints: "prod:1" };
+      const resolvedGlobals = resolveFields(globalSettings, { flags, environment, file: null });
+      const host = hostWithFile("");
+      host.environment = environment;
+      host.environment = { ...inheritedVariables({ resolvedGlobals, host }), RAFT_CONFIG: "f" };
+      return (await runLine("put k v", { host })).exit;
+    };
+    assert.equal(await exitOfChild({}), 2);
+    assert.equal(await exitOfChild({ RAFT_CONFIG: "prod.json" }), 2);
+    // The parent's flag overrides the parent's own file.
+    assert.equal(await exitOfChild({ RAFT_CONFIG: "f" }), 0);
   });
 });
 
@@ -60,6 +76,21 @@ describe("a client", () => {
       const host = hostWithFile("put k v");
       host.environment = variables;
       assert.equal((await runLine(line, { host })).exit, exit, line + JSON.stringify(variables));
+    }
+  });
+
+  it("does not read the backups of a cluster that contradicts the file of --config", async () => {
+    const lines = [
+      "backup ls b",
+      "backup verify b",
+      "backup restore b --data d",
+      "export --from b",
+    ];
+    for (const line of lines) {
+      const host = hostWithFile("");
+      host.environment = { RAFT_CLUSTER: "prod" };
+      const { exit, errors } = await runLine(`${line} --config f`, { host });
+      assert.deepEqual([exit, errors.includes("RAFT_CLUSTER")], [2, true], line);
     }
   });
 
