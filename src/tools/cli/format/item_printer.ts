@@ -4,7 +4,7 @@
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
-import { printableLines } from "../bytes_text.ts";
+import { printableLines, printableStyled } from "../bytes_text.ts";
 import { formatField, formatJson, type JsonObject, NoSuchFieldError, readField } from "./json.ts";
 
 export interface ItemOptions {
@@ -58,7 +58,7 @@ export class ItemPrinter {
     if (this.#missingFieldError !== null && !this.#hasField) throw this.#missingFieldError;
     const text = this.#bufferedText;
     this.#bufferedText = "";
-    await this.#output.write(text);
+    await this.#output.write(this.#output.isTerminal ? printableStyled(text) : text);
   }
 
   #addField(document: JsonObject, field: string): void {

@@ -97,9 +97,15 @@ function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean
   );
 }
 
-/** Ignoring a setting for credentials, access, backups or the data path can expose or lose data. */
-const PROTECTS_DATA =
-  /_(SECRET|TLS|SSL|CERT|INSECURE|AUTH|TOKEN|ACCESS|ALLOW|DATA(?!BASE)|BACKUP|ARCHIVE|RESTORE|S3)/i;
+/**
+ * Ignoring a setting for credentials, access, backups or the data path can expose or lose data. The
+ * configuration file can contain any of them.
+ */
+const PROTECTS_DATA = new RegExp(
+  "_(SECRET|TLS|SSL|CERT|INSECURE|AUTH|TOKEN|ACCESS|ALLOW|ENCRYPT|" +
+    "DATA(?!BASE)|BACKUP|ARCHIVE|RESTORE|S3|CONFIG(_?FILE|_?PATH)?$)",
+  "i",
+);
 
 interface UnknownVariable {
   readonly name: string;

@@ -22,7 +22,7 @@ describe("an unknown RAFT_ variable", () => {
 
   it("stops raft start if it would have protected data", async () => {
     const names = ["RAFT_BACKUP_DIR", "RAFT_BAKUP", "RAFT_SECERT", "RAFT_TSL_DIR", "RAFT_DATA_DIR"];
-    for (const name of names) {
+    for (const name of [...names, "RAFT_CONFIG_FILE", "RAFT_CONFG", "RAFT_ENCRYPTION_KEY"]) {
       const host = new FakeHost();
       host.environment = { [name]: "hidden-value" };
       // Without the check, the missing --id would be the error.
@@ -43,6 +43,7 @@ describe("an unknown RAFT_ variable", () => {
         RAFT_BACKUP_DIR: "",
         RAFT_TIMOUT: "1s",
         RAFT_SERVER: "a",
+        RAFT_CONFIG_CHECKSUM: "c",
         RAFT_DATABASE_URL: "b",
         RAFT_LOCK_TOKEN: "7",
         RAFT_SERVICE_HOST: "10.0.0.1",

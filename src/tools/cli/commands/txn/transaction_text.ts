@@ -112,7 +112,7 @@ const COMPARE_FORMS = [
 ];
 
 /** Matches a number that has a sign, or that is not padded with zeros. */
-const PLAIN_NUMBER = /^(?:[+-]\d+|0|[1-9]\d*)(?:\.\d+)?$/;
+const PLAIN_NUMBER = /^(?:[+-]\d+|0|[1-9]\d*)(?:\.\d+)?$|^[+-]?\.\d+$/;
 
 /** The store orders values as text, in which 10 is less than 9. */
 function refuseNumericOrder(relation: CompareOperator, operand: string): void {

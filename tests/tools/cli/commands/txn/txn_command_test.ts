@@ -22,6 +22,7 @@ describe("raft txn", () => {
       "if 'stock' < 9 # 'few'": 2,
       "if --prefix st > -1": 2,
       "if stock > 9.5": 2,
+      "if stock > .5": 2,
       'value("stock") > 9': 2,
       "if stock > '9'": 4,
       'value("stock") > "9"': 4,
