@@ -28,6 +28,8 @@ const PRINTED_EXPONENT = /\.\d+e[-+]/i;
 const RELEASE = /^(\d+)(?:\.(?!00)(\d{1,3}))?$/;
 /** Few products reach a higher minor number, but many prices end with 50 or 90. */
 const COMMON_MINOR_MAX = 20;
+/** A product that stays at one major number gets further, as with 1.29 and 1.30. */
+const SERIES_MINOR_MAX = 45;
 /** Spaces, thousands separators, percent and currency signs, and the parentheses of a debit. */
 const NUMBER_FORMATTING = /[\s,%()\p{Sc}]|\.(?=\d{3}\b)/gu;
 
@@ -75,7 +77,7 @@ class ReleaseDetector {
   #hasSignOfReleases = false;
   /** The first value such as 1.10, which would become 1.1. */
   #firstTrailingZero: Cell | undefined;
-  #hasOnlyCommonMinors = true;
+  #highestMinor = 0;
 
   add(text: string, line: number): void {
     const release = RELEASE.exec(text);
@@ -87,7 +89,7 @@ class ReleaseDetector {
     // A whole number can be a release or a price, so it is no evidence.
     if (minor === undefined) return;
     this.#addMinorLength(release[1]!, minor.length);
-    this.#hasOnlyCommonMinors &&= Number(minor) <= COMMON_MINOR_MAX;
+    this.#highestMinor = Math.max(this.#highestMinor, Number(minor));
     // As a number, 1.0 still names the same release, unlike 1.10.
     const hasTrailingZero = minor !== "0" && minor.endsWith("0");
     if (!hasTrailingZero) return;
@@ -107,7 +109,12 @@ class ReleaseDetector {
 
   /** True for 3.10, 3.11 and 3.12, which are equally plausible as prices. */
   get isAmbiguous(): boolean {
-    return this.#hasOnlyReleases && this.#hasOnlyCommonMinors && this.#hasSignOfReleases;
+    // Values below 1, such as 0.29 and 0.30, are usually rates.
+    const hasOneMajor = this.#lengthByMajor.size === 1 && !this.#lengthByMajor.has("0");
+    const minorMax = hasOneMajor ? SERIES_MINOR_MAX : COMMON_MINOR_MAX;
+    const hasSign = this.#hasSignOfReleases ||
+      (hasOneMajor && this.#firstTrailingZero !== undefined);
+    return this.#hasOnlyReleases && this.#highestMinor <= minorMax && hasSign;
   }
 
   /** If the values look like releases: the first one that a numeric column would change. */

@@ -685,6 +685,8 @@ describe("raft sql import --table", () => {
     assert.equal(await typesOf("v"), `${types}\n`);
     await load(bench, "a;b\n12.500;12.500\n800;9.99", "w");
     assert.equal(await typesOf("w"), "TEXT,REAL\n");
+    await load(bench, "a,b,c,d,e\n1.20,1.29,1.29,1.50,0.30\n1.21,1.30,2.30,1.75,0.29", "x");
+    assert.equal(await typesOf("x"), "TEXT,TEXT,REAL,REAL,REAL\n");
     assert.equal(await bench.sql("SELECT max(c0), max(c5) FROM v"), "10.5|9007199254740993\n");
   });
 
