@@ -10,6 +10,7 @@
  */
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { decodeCell } from "../../../../stores/sql/protocol/statement_result.ts";
+import { quoteString } from "../../../../stores/sql/text/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { positionOf } from "./dot_commands.ts";
 import {
@@ -26,6 +27,8 @@ import type { CallOptions, SqlStream } from "./sql_stream.ts";
 import type { Statement } from "./statement_reader.ts";
 
 const COUNT_VIOLATIONS = "SELECT count(*) FROM pragma_foreign_key_check";
+const COUNT_REFERENCES = "SELECT count(*) FROM sqlite_schema child, " +
+  "pragma_foreign_key_list(child.name) link WHERE child.type = 'table' AND lower(link.[table]) IN";
 const ROLLBACK_TIMEOUT_MS = 5_000;
 const OWN_TRANSACTION_FIX = "put the whole rebuild between BEGIN and COMMIT, after " +
   "PRAGMA foreign_keys = OFF";
@@ -109,6 +112,8 @@ class RebuildPlanner {
   /** Other clients may have written to these tables since their copy. */
   readonly #committedCopies = new Map<string, string>();
   readonly #temporaryTables = new Set<string>();
+  /** The tables that have received a copy. */
+  readonly #filledTables = new Set<string>();
 
   constructor(session: Session) {
     this.#session = session;
@@ -124,12 +129,13 @@ class RebuildPlanner {
 
   /** `isEnd` is true if no statement follows these. */
   async *run(statements: readonly Statement[], isEnd: boolean): Batches {
-    // A table that does not return, such as a staging table, is not being rebuilt.
-    const mayReturn = (table: string): boolean => {
-      const uses = statements.map(tableUseOf);
-      const lastUse = uses.findLast(({ adds, removes }) => adds === table || removes === table);
-      return !isEnd || lastUse?.adds === table;
-    };
+    // A table whose rows do not return, such as a staging table, is not being rebuilt.
+    const mayReturn = (table: string): boolean =>
+      !isEnd || statements.map(tableUseOf).some(({ adds, removes, fills, copies = [] }) => {
+        const isRenamedToIt = adds === table && removes !== undefined;
+        return isRenamedToIt ||
+          (fills === table && copies.some((one) => this.#filledTables.has(one)));
+      });
     for (const part of splitAtTransactions(statements)) {
       for await (const batch of this.#addTransactions(part)) {
         yield* this.#refuseSplitRebuilds(batch, mayReturn);
@@ -153,11 +159,7 @@ class RebuildPlanner {
   /** `areKeysOn` is the result of `foreignKeySettings` for these statements. */
   async *#inTransaction(statements: Statement[], areKeysOn: readonly boolean[]): Batches {
     const { stream } = this.#session;
-    const uses = statements.map(tableUseOf);
-    const replacesTable = uses.some(({ removes }) =>
-      removes !== undefined && uses.some(({ adds }) => adds === removes)
-    );
-    const turnsKeysOff = replacesTable || areKeysOn.includes(false);
+    const turnsKeysOff = areKeysOn.includes(false) || await this.#mayRemoveParent(statements);
     const needsCheck = turnsKeysOff &&
       statements.some((one, at) => changesRows(one) && areKeysOn[at]);
     const setKeys = (isOn: boolean): string => `PRAGMA foreign_keys = ${isOn ? "ON" : "OFF"}`;
@@ -165,9 +167,9 @@ class RebuildPlanner {
     try {
       if (turnsKeysOff) await this.#run(setKeys(false));
       await this.#run("BEGIN IMMEDIATE");
-      const oldViolations = needsCheck ? await this.#run(COUNT_VIOLATIONS) : 0;
+      const oldViolations = needsCheck ? await this.#countOldViolations() : null;
       yield statements.map((statement) => ({ ...statement, isLast: false, isInRebuild: true }));
-      if (needsCheck && await this.#run(COUNT_VIOLATIONS) > oldViolations) {
+      if (oldViolations !== null && await this.#run(COUNT_VIOLATIONS) > oldViolations) {
         throw new CommandFailure("The rebuild of a table would violate a foreign key", {
           exit: ExitCode.condition,
           applied: "no",
@@ -188,6 +190,26 @@ class RebuildPlanner {
     if (turnsKeysOff) await this.#run(setKeys(areKeysOn.at(-1)!));
   }
 
+  /** True if the statements remove a table that has children, or replace one that may get some. */
+  async #mayRemoveParent(statements: readonly Statement[]): Promise<boolean> {
+    const removed = new Set<string>();
+    for (const { adds, removes } of statements.map(tableUseOf)) {
+      if (adds !== undefined && removed.has(adds)) return true;
+      if (removes !== undefined) removed.add(removes);
+    }
+    return await this.#run(`${COUNT_REFERENCES} (${[...removed].map(quoteString)})`) > 0;
+  }
+
+  /** Returns null if a foreign key has no parent key. SQLite then cannot check the database. */
+  async #countOldViolations(): Promise<number | null> {
+    try {
+      return await this.#run(COUNT_VIOLATIONS);
+    } catch (error) {
+      if (error instanceof Error && error.message.includes("foreign key mismatch")) return null;
+      throw error;
+    }
+  }
+
   /**
    * Stops before a table is removed if its copy was committed earlier. That happens if the script
    * has a `COMMIT` or a `VACUUM` in between, or if the rest of the rebuild has arrived too late.
@@ -197,7 +219,8 @@ class RebuildPlanner {
     mayReturn: (table: string) => boolean,
   ): Generator<Statement[], void> {
     for (const [at, statement] of batch.entries()) {
-      const { copies = [], removes, adds, isTemporary } = tableUseOf(statement);
+      const { copies = [], fills, removes, adds, isTemporary } = tableUseOf(statement);
+      if (fills !== undefined) this.#filledTables.add(fills);
       if (isTemporary) this.#temporaryTables.add(adds!);
       for (const table of copies) {
         // A script can copy most rows first, and the rest in the transaction that removes the table.

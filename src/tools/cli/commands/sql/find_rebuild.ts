@@ -1,6 +1,7 @@
 /**
  * Finds the statements of a script that _rebuild_ a table: they copy its rows or a column, and then
- * drop or rename the original. A write of another client between those steps would be lost.
+ * drop or rename the original, or copy the rows back. A write of another client between those steps
+ * would be lost.
  *
  * @module
  */
@@ -130,6 +131,7 @@ export function findRebuilds(statements: readonly Statement[]): Rebuild[] {
     if (use.isTemporary) temporaryTables.add(use.adds!);
     const copies = (use.copies ?? []).filter((table) => !temporaryTables.has(table));
     const isRename = use.removes !== undefined && use.adds !== undefined;
+    const sources = (use.copies ?? []).filter((table) => table !== use.fills);
 
     const completed = copies.map((table) => `copy ${table}`);
     if (use.removes !== undefined) completed.push(`remove ${use.removes}`);
@@ -140,12 +142,17 @@ export function findRebuilds(statements: readonly Statement[]): Rebuild[] {
       first = Math.min(first, firstByStep.get(step) ?? last);
       firstByStep.delete(step);
     }
+    // The rows can return in several statements, so these steps stay in the map.
+    for (const source of sources) {
+      first = Math.min(first, firstByStep.get(`return ${source} to ${use.fills}`) ?? last);
+    }
     if (first < last) {
       while ((rebuilds.at(-1)?.last ?? -1) >= first) first = Math.min(first, rebuilds.pop()!.first);
       rebuilds.push({ first, last });
     }
 
     const begun = copies.flatMap((table) => [`remove ${table}`, `drop column ${table}`]);
+    begun.push(...sources.map((source) => `return ${use.fills} to ${source}`));
     if (use.fills !== undefined) begun.push(`rename ${use.fills}`);
     if (use.updates !== undefined) begun.push(`drop column ${use.updates}`);
     // Some scripts first rename the old table, and then copy from it.

@@ -355,6 +355,10 @@ describe("raft sql", () => {
       `${COPY} ${KEYS_OFF} ${SWAP} PRAGMA foreign_keys=ON; ${COPY} ${SWAP}`,
       `${COPY} ${SWAP}`,
       `CREATE TEMP TABLE n AS SELECT * FROM p; DROP TABLE p; CREATE TABLE p (a PRIMARY KEY);`,
+      `CREATE TEMP TABLE n (a); INSERT INTO n SELECT a FROM p; DROP TABLE p;
+        CREATE TABLE p (a PRIMARY KEY); INSERT INTO p SELECT a FROM n; DROP TABLE n;`,
+      `CREATE TEMP TABLE n AS SELECT * FROM p; DELETE FROM p;
+        INSERT INTO p SELECT a FROM n WHERE a = 1; INSERT INTO p SELECT a FROM n WHERE a = 2;`,
       `${KEYS_OFF} ALTER TABLE p RENAME TO o; CREATE TABLE p (a); INSERT INTO p SELECT a FROM o;`,
       "ALTER TABLE t ADD b; ALTER TABLE t ADD c; UPDATE t SET c = b; ALTER TABLE t DROP b;",
     ];
@@ -384,9 +388,33 @@ describe("raft sql", () => {
     assert.equal(await bench.sql(`${KEYS_OFF} ${losesParent} PRAGMA foreign_keys`), "0\n");
   });
 
+  test("runs the actions of foreign keys while a script uses a staging table", async (bench) => {
+    await bench.sql(FAMILY);
+    const script = `CREATE TABLE s AS SELECT 1 a; INSERT INTO t SELECT a FROM s;
+      DELETE FROM p WHERE a IN s; DROP TABLE s; SELECT a FROM c`;
+    assert.equal(await bench.sql(script), "2\n");
+    const load =
+      "CREATE TABLE s AS SELECT a FROM c; BEGIN; REPLACE INTO t SELECT a FROM s; COMMIT;";
+    assert.equal(await bench.sql(`${load} DROP TABLE s; ${load} SELECT a FROM t`), "1\n2\n");
+  });
+
+  test("lets a script copy a table, and drop it before its children", async (bench) => {
+    await bench.sql(FAMILY);
+    assert.equal(await bench.sql(`${COPY} DROP TABLE p; DROP TABLE c; SELECT a FROM n`), "1\n2\n");
+  });
+
+  test("rebuilds a table to give a foreign key its missing parent key", async (bench) => {
+    await bench.sql(
+      "CREATE TABLE p (a); INSERT INTO p VALUES (1); CREATE TABLE c (a REFERENCES p)",
+    );
+    assert.equal(await bench.sql(`${COPY} ${SWAP} INSERT INTO c VALUES (1) RETURNING a`), "1\n");
+  });
+
   test("refuses to replace a table by a copy from an earlier transaction", async (bench) => {
     await bench.sql(FAMILY);
-    for (const script of [`${COPY} VACUUM; ${SWAP}`, `BEGIN; ${COPY} COMMIT; ${SWAP}`]) {
+    const copyBack = "DROP TABLE p; CREATE TABLE p (a PRIMARY KEY); INSERT INTO p SELECT a FROM n";
+    const splits = [`${COPY} VACUUM; ${SWAP}`, `BEGIN; ${COPY} COMMIT; ${SWAP}`];
+    for (const script of [...splits, `${COPY} VACUUM; ${copyBack}`]) {
       assert.deepEqual(await bench.failure(script), [ExitCode.refused]);
       await bench.sql("DROP TABLE n");
     }
