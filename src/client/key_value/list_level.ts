@@ -73,9 +73,7 @@ export async function listLevel(
         return { entries, more: true, revision };
       }
       skipped = prefixThroughNextSeparator(item.key, level);
-      entries.push(
-        skipped === null ? { ...item, isPrefix: false } : { key: skipped, isPrefix: true },
-      );
+      entries.push(toLevelEntry(item, skipped));
       bytes += skipped?.length ?? item.key.length + item.value.length;
       foundCount += 1;
     }
@@ -83,6 +81,32 @@ export async function listLevel(
       return { entries, more: false, revision };
     }
   }
+}
+
+/**
+ * Reduces the pages of a full listing to the entries of one level. This reads every key, so it is
+ * slower than {@linkcode listLevel}.
+ */
+export async function* reduceToLevel(
+  pages: AsyncIterable<KvListResult>,
+  prefix: BytesOrText,
+  { separator = "/", after = "" }: Pick<LevelOptions, "separator" | "after">,
+): AsyncGenerator<LevelPage, void> {
+  const level = { prefix: toBytes(prefix), separator: toBytes(separator) };
+  let skipped = prefixThroughNextSeparator(toBytes(after), level);
+  for await (const { items, more, revision } of pages) {
+    const entries: LevelEntry[] = [];
+    for (const item of items) {
+      if (skipped !== null && matchesAtOffset(item.key, skipped, 0)) continue;
+      skipped = prefixThroughNextSeparator(item.key, level);
+      entries.push(toLevelEntry(item, skipped));
+    }
+    yield { entries, more, revision };
+  }
+}
+
+function toLevelEntry(item: KvItem, subPrefix: Uint8Array | null): LevelEntry {
+  return subPrefix === null ? { ...item, isPrefix: false } : { key: subPrefix, isPrefix: true };
 }
 
 /** Returns the key up to the first separator after the prefix, or null if it has none. */

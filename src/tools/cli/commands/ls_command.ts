@@ -1,5 +1,6 @@
 /** `raft ls`: lists keys in byte order, page by page. */
 import { RevisionCompactedError } from "../../../base/errors.ts";
+import { LIST_READ_AHEAD_BYTES_MAX } from "../../../base/limits.ts";
 import type { KvListResult } from "../../../core/wire/messages/kv_messages.ts";
 import {
   itemsBytes,
@@ -13,6 +14,7 @@ import {
   type LevelEntry,
   type LevelPage,
   listLevel,
+  reduceToLevel,
 } from "../../../client/key_value/list_level.ts";
 import { data, integer, optional, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
@@ -36,6 +38,13 @@ interface ListFlags {
   readonly match: string | undefined;
   readonly oneLevel: boolean;
   readonly separator: string | undefined;
+  /** True if an earlier try of this listing has failed because its revision was compacted. */
+  readonly isRetry: boolean;
+}
+
+/** False if the flags let the listing skip some keys of its prefix. */
+function needsEveryKey({ limit, oneLevel, separator }: ListFlags): boolean {
+  return limit === undefined && !oneLevel && separator === undefined;
 }
 
 interface ListSelection {
@@ -80,6 +89,18 @@ async function readPage(
   return await listLevel(store, prefix, { ...options, separator: toBytes(separator) });
 }
 
+async function* readAllPages(
+  source: ListingSource,
+  { prefix, separator }: ListSelection,
+  options: ListOptions,
+): AsyncGenerator<LevelPage, void> {
+  const pages = listPages(source, options);
+  if (separator !== null) {
+    return yield* reduceToLevel(pages, prefix, { ...options, separator: toBytes(separator) });
+  }
+  for await (const page of pages) yield toLevelPage(page);
+}
+
 /** Yields the selected entries. All pages have the same revision. */
 async function* readPages(
   context: CommandContext,
@@ -87,7 +108,7 @@ async function* readPages(
   isNamesOnly: boolean,
 ): AsyncGenerator<LevelPage, void> {
   const selection = selectKeys(flags);
-  const { prefix, separator, pattern } = selection;
+  const { prefix, pattern } = selection;
   const { keyValue } = await context.cluster();
   const withTimeout = (page: ListOptions): ListOptions => ({ ...pageOptions(context), ...page });
   const source: ListingSource = {
@@ -103,15 +124,18 @@ async function* readPages(
     withValues: flags.values,
     ...(flags.revision === undefined ? {} : { revision: flags.revision }),
   };
+  let left = flags.limit ?? Infinity;
   // `listPages` can outlast a compaction, but only if it reads every key to the end.
-  if (separator === null && flags.limit === undefined) {
-    for await (const result of listPages(source, options)) {
-      const page = toLevelPage(result);
-      yield { ...page, entries: matching(page.entries) };
+  if (needsEveryKey(flags) || flags.isRetry) {
+    for await (const page of readAllPages(source, selection, options)) {
+      const entries = matching(page.entries);
+      const listed = entries.slice(0, Math.max(0, left));
+      left -= entries.length;
+      yield { ...page, entries: listed, more: page.more || left < 0 };
     }
     return;
   }
-  for (let left = flags.limit ?? Infinity;;) {
+  for (;;) {
     // A limit of 0 lets the node use its maximum page size.
     const limit = left === Infinity || pattern !== null ? 0 : left;
     const page = await readPage(source, selection, { ...options, limit });
@@ -193,6 +217,18 @@ function entryToJson(item: LevelEntry, values: boolean): JsonObject {
   };
 }
 
+/** Yields no page before the last one was read, unless the pages need too much memory. */
+async function* holdBack(pages: AsyncIterable<LevelPage>): AsyncGenerator<LevelPage, void> {
+  const held: LevelPage[] = [];
+  let bytes = 0;
+  for await (const page of pages) {
+    held.push(page);
+    bytes += itemsBytes(page.entries);
+    if (bytes > LIST_READ_AHEAD_BYTES_MAX) yield* held.splice(0);
+  }
+  yield* held;
+}
+
 /** Prints each page as it arrives, because the full listing may not fit in memory. */
 async function printLines(
   context: CommandContext,
@@ -200,7 +236,9 @@ async function printLines(
   listing: ListingProgress,
 ): Promise<CommandResult> {
   const sink = context.itemPrinter();
-  const pages = readPages(context, flags, !flags.values);
+  const read = readPages(context, flags, !flags.values);
+  // A listing that skips keys must start again after a compaction, so it delays its output.
+  const pages = needsEveryKey(flags) ? read : holdBack(read);
   for await (const page of readAhead(pages, ({ entries }) => itemsBytes(entries))) {
     listing.hasOutput ||= page.entries.length > 0;
     listing.addPage(page);
@@ -314,12 +352,12 @@ export const ls = declareCommand({
     revision: revisionSetting(),
   }),
   async run(context, { arguments: { prefix }, options }) {
-    const flags = { ...options, prefix: prefix ?? "" };
     const { output, field } = context.globals;
     // `raft shell` may need the JSON document even if the output is text.
     const isText = !context.isJson && output === "text" && field === undefined &&
       !context.isInShell;
     for (let tries = 1;; tries += 1) {
+      const flags = { ...options, prefix: prefix ?? "", isRetry: tries > 1 };
       const listing = new ListingProgress(flags);
       try {
         return await (isText ? printLines : collectListing)(context, flags, listing);

@@ -139,6 +139,29 @@ describe("raft ls", () => {
     );
   });
 
+  it("finishes a level or a limit even if every earlier revision is compacted at once", async () => {
+    const cluster = new FakeCluster();
+    const store = new KeyValueClient(cluster.leases);
+    for (const key of ["k/a/1", "k/a/2", "k/a/3", "k/b", "k/c/1", "k/d"]) await store.put(key, "");
+    cluster.keyValue.listAndCount = (prefix, options) =>
+      store.listAndCount(prefix, { ...options, limit: 2 });
+    cluster.keyValue.list = async (prefix, options) => {
+      await compactAll(store);
+      return await store.list(prefix, { ...options, limit: 2 });
+    };
+    const cases: [flags: string, output: string, hasNextPage: boolean][] = [
+      ["--one-level", "k/a/ k/b k/c/ k/d", false],
+      ["--one-level --after k/a/ --limit 2", "k/b k/c/", true],
+      ["--limit 3", "k/a/1 k/a/2 k/a/3", true],
+      ["--limit 2 --match k/*1", "k/a/1 k/c/1", false],
+    ];
+    for (const [flags, expected, hasNextPage] of cases) {
+      const { exit, output, errors } = await runLine(`ls k/ ${flags}`, { cluster });
+      const keys = output.trim().replaceAll("\n", " ");
+      assert.deepEqual([exit, keys, errors.includes("--after")], [0, expected, hasNextPage], flags);
+    }
+  });
+
   it("stops fetching pages silently if standard output is closed", async () => {
     const cluster = await clusterOf([..."abcdefghijklmnopqrstuvwxyz"]);
     const host = new FakeHost();
