@@ -135,25 +135,18 @@ describe("raft start --http", () => {
       await refused.text(),
       /requires an operator certificate: the certificate of "ann" has the role reader/,
     );
-    for (const units of [["operator"], []]) {
-      assert.ok((await (await ask("/events", "ann", units)).json()).events.length > 0);
-    }
+    assert.equal((await ask("/events", "ann")).status, 403, "a certificate without a role");
+    assert.ok((await (await ask("/events", "ann", ["operator"])).json()).events.length > 0);
     assert.match((await page("/health")).text, /https:/);
 
     const operator = await shown("ann", ["operator"]);
     assert.equal((await liveView(await shown("ann", ["reader"]), "https")).events, null);
     assert.deepEqual((await liveView(operator, "https")).changes, []);
-    assert.deepEqual((await liveView(await shown("ann"), "https")).changes, []);
+    assert.equal((await liveView(await shown("ann"), "https")).changes, null);
     // Once an access rule exists, only operators can read keys that no rule allows.
     const own = await authority.client(bench.path("ann"), "ann", { units: ["operator"] });
     const args = ["access", "allow", "bob", "read", "web/", "-e", address, "--tls-dir", own];
     assertExit(await runRaft(args), 0);
-    const { events, changes, refusal } = await liveView(await shown("ann"), "https");
-    assert.deepEqual([changes, refusal], [
-      null,
-      "The access rules do not allow this certificate to read all keys",
-    ]);
-    assert.ok(events !== null);
     assert.deepEqual((await liveView(operator, "https")).changes, []);
 
     const keys = "/live/keys?prefix=web/";

@@ -53,7 +53,6 @@ type RedactedViewFields = Partial<
   Pick<LiveView, "events" | "changes" | "refusal" | "takesToken" | "errorTexts">
 >;
 
-const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
 const TOKEN_REFUSED = `The access rules do not allow "${TOKEN_NAME}" to read all keys`;
 const RULES_UNKNOWN = "The access rules are unavailable, so changed keys are hidden";
 
@@ -162,7 +161,7 @@ export class BrowserPages {
     );
     if (isAllowed) return {};
     if (isAllowed === null) return { changes: null, refusal: RULES_UNKNOWN };
-    const refusal = viewer.refusal ?? (viewer.hasToken ? TOKEN_REFUSED : KEYS_REFUSED);
+    const refusal = viewer.refusal ?? TOKEN_REFUSED;
     return { changes: null, refusal, takesToken: guard.acceptsToken && !viewer.hasToken };
   }
 

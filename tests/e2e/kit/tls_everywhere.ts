@@ -42,7 +42,7 @@ async function makeCertificates(): Promise<string> {
   // Import lazily, because this module is a third of all that a test file loads.
   const { TestAuthority } = await import("./certificates.ts");
   const authority = await TestAuthority.create();
-  await authority.client(made, "tests");
+  await authority.client(made, "tests", { units: ["operator"] });
   await authority.node(made, 0, { name: "any node", hosts: HOSTS });
   for (let id = 1; id <= OWN_CERTIFICATES; id += 1) {
     await authority.node(join(made, String(id)), id, { hosts: HOSTS, organization: "e2e" });

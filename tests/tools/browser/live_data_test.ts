@@ -191,7 +191,7 @@ describeInBrowser("the SQL view", (test) => {
     ];
     await expect(null, [], reads);
     await expect("ann", ["writer"], reads);
-    await expect("bob", [], all);
+    await expect("bob", [], reads);
     const store = new KeyValueClient(cluster.nodes[0]!);
     await store.setAccess({
       revision: (await store.access()).revision,
