@@ -18,8 +18,6 @@ import type { HostProcess, SignalName } from "../../../../base/runtime/process.t
 import type { Address } from "../../../../base/types.ts";
 import { connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
-import { newSecret } from "../../../../core/transport/cluster_secret.ts";
-import { createKeyFile } from "../../key_file_writer.ts";
 import { DemoWatchdog } from "./demo_guard.ts";
 import { openDemoPage, pageLines } from "./demo_page.ts";
 import { runTour } from "./demo_tour.ts";
@@ -134,6 +132,8 @@ async function setUpDemo(
   // files.
   undo.push(host.onExit(remove), () => cluster.stop());
   if (secretFile !== undefined) {
+    const { newSecret } = await import("../../../../core/transport/cluster_secret.ts");
+    const { createKeyFile } = await import("../../key_file_writer.ts");
     const why = "it belongs to an earlier demo";
     await createKeyFile(runtime.files, secretFile, { text: `${newSecret()}\n`, why });
   }
