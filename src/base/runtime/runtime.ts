@@ -247,6 +247,8 @@ export interface Routes {
    * route. Sends no packets.
    */
   sourceFor(address: string): Promise<string | null>;
+  /** Returns the IP addresses of the local interfaces, except loopback and link-local IPv6. */
+  ownAddresses?(): readonly string[];
 }
 
 /** The options of {@linkcode Network.listen}. */

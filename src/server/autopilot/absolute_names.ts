@@ -20,6 +20,7 @@ export function withAbsoluteNames(network: Network, names: ReadonlySet<string>):
         lookUp: (host) => routes.lookUp(absolute(host)),
         lookUpOwn: (host) => routes.lookUpOwn(absolute(host)),
         sourceFor: (address) => routes.sourceFor(address),
+        ownAddresses: () => routes.ownAddresses?.() ?? [],
       },
     },
   };

@@ -141,7 +141,10 @@ export class RaftMonitor {
     const { openHttpPages } = await loadPages();
     const nodeHosts = new Set<string>();
     const { allowedHosts = [] } = options;
-    const issuer = serverIssuer(() => [hostOf(listen ?? ""), ...allowedHosts, ...nodeHosts]);
+    const issuer = serverIssuer(
+      () => [hostOf(listen ?? ""), ...allowedHosts, ...nodeHosts],
+      network.routes,
+    );
     const pages = await openHttpPages({
       listen,
       basePath: basePath.replace(/\/+$/, ""),

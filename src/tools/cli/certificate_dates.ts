@@ -117,7 +117,7 @@ async function findCertificateProblem(
   { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
 ): Promise<CertificateProblem | null> {
   const { serverIssuer } = await import("../../server/node/port/server_issuer.ts");
-  const issuer = serverIssuer(() => []);
+  const issuer = serverIssuer(() => [], runtime.network.routes);
   const facts = await readTlsFacts(runtime, files, { holder: "node", issuer });
   if (facts === null || nameProblem(facts.own, nodeId) !== null) return null;
   const nowMs = runtime.clock.wallMs();

@@ -32,7 +32,11 @@ function scalarOf(pem: string) {
 }
 
 function nodeCredentials(source: TlsSource, hosts = (): string[] => []) {
-  return new Credentials(source, { ...runtime, holder: "node", issuer: serverIssuer(hosts) });
+  return new Credentials(source, {
+    ...runtime,
+    holder: "node",
+    issuer: serverIssuer(hosts, undefined),
+  });
 }
 
 /** Connects through a host that the node's certificate does not list, like a balancer. */
@@ -91,6 +95,13 @@ describe("a cluster secret", () => {
     const years = [operator.startsAtMs, operator.expiresAtMs]
       .map((ms) => new Date(ms).getUTCFullYear());
     assert.deepEqual(years, [2000, 9999]);
+  });
+
+  it("gives a node that listens on all interfaces a certificate for their addresses", () => {
+    const routes = { ownAddresses: () => ["10.0.0.2", "fd00::2"] };
+    const listed = (...hosts: string[]) => serverIssuer(() => hosts, routes).hosts();
+    assert.deepEqual(listed("b", "", "10.0.0.2"), ["b", "10.0.0.2"]);
+    assert.deepEqual(listed("b", "0.0.0.0", "::"), ["b", "10.0.0.2", "fd00::2"]);
   });
 
   it("is refused after any change of a character, by an error that does not quote it", () => {

@@ -31,6 +31,16 @@ async function discover(source: string, file = ""): Promise<[readonly string[], 
   return [found, asked];
 }
 
+describe("the network of a node with --find", () => {
+  it("reports the addresses of the machine, for the node's certificate", () => {
+    const unused = () => Promise.reject(new Error("unused"));
+    const ownAddresses = () => ["10.0.0.2"];
+    const routes = { lookUp: unused, lookUpOwn: unused, sourceFor: unused, ownAddresses };
+    const network = withAbsoluteNames({ listen: unused, connect: unused, routes }, new Set());
+    assert.deepEqual(network.routes?.ownAddresses?.(), ["10.0.0.2"]);
+  });
+});
+
 describe("a host name with a trailing dot", () => {
   it("keeps the dot when --find looks it up in DNS", async () => {
     assert.deepEqual(await discover("Shop."), [["10.0.0.1:7"], ["shop.", "10.0.0.1"]]);

@@ -96,7 +96,7 @@ export class NodeCertificate {
         this.#checkRules(facts);
         await this.#checkHandshake(runtime, facts, tls);
       },
-      issuer: serverIssuer(() => this.#hosts),
+      issuer: serverIssuer(() => this.#hosts, network.routes),
       isReloadedByOwner: true,
       logger: options.logger,
     });

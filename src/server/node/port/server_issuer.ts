@@ -5,18 +5,28 @@
  * @module
  */
 import { withoutFinalDot } from "../../../base/address.ts";
+import type { Routes } from "../../../base/runtime/runtime.ts";
 import type { ServerIssuer } from "../../../core/transport/secret_reader.ts";
 
-const NOT_DIALED: readonly string[] = ["", "0.0.0.0", "::"];
+const WILDCARDS: readonly string[] = ["0.0.0.0", "::"];
+
+/** A machine can have thousands of virtual addresses, which would not fit in a handshake. */
+const OWN_ADDRESSES_MAX = 32;
 
 /**
  * `hosts` returns the hosts at which the node is reached. Only other programs, such as curl, check
- * them. Nodes and our clients check the name that all nodes of a secret share.
+ * them. Nodes and our clients check the name that all nodes of a secret share. A wildcard
+ * stands for the addresses of the machine.
  */
-export function serverIssuer(hosts: () => readonly string[]): ServerIssuer {
+export function serverIssuer(
+  hosts: () => readonly string[],
+  routes: Pick<Routes, "ownAddresses"> | undefined,
+): ServerIssuer {
+  const expand = (host: string): readonly string[] =>
+    WILDCARDS.includes(host) ? routes?.ownAddresses?.().slice(0, OWN_ADDRESSES_MAX) ?? [] : [host];
   return {
     hosts: () => {
-      const listed = hosts().map(certificateHost).filter((host) => !NOT_DIALED.includes(host));
+      const listed = hosts().flatMap(expand).map(certificateHost).filter((host) => host !== "");
       return [...new Set(listed)];
     },
     async issue(secret, listed) {

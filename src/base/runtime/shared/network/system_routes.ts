@@ -18,7 +18,19 @@ export function systemRoutes(lookUp: LookUp): Routes {
     lookUp: (host) => resolveHost(host, lookUp),
     lookUpOwn: (host) => resolveHost(host, lookUpBySystem),
     sourceFor: findSourceAddress,
+    ownAddresses,
   };
+}
+
+function ownAddresses(): string[] {
+  try {
+    return Object.values(os.networkInterfaces()).flatMap((list) => list ?? [])
+      .filter(({ internal, address }) => !internal && !/^fe80:/i.test(address))
+      .map(({ address }) => address);
+  } catch {
+    // A sandbox can forbid the query.
+    return [];
+  }
 }
 
 async function resolveHost(host: string, lookUp: LookUp): Promise<readonly string[]> {
