@@ -112,6 +112,15 @@ async function sharedKeyId(secret: string): Promise<string> {
   return credentials.certificateFacts!.own.ids![0]!;
 }
 
+/** A leader deletes its previous membership record, possibly just after a listing. */
+function readIfPresent(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
+}
+
 /** Returns the command lines of a process and its descendants. Only Linux has these files. */
 function commandLines(pid: number): string {
   if (!existsSync(`/proc/${pid}/task`)) return "";
@@ -236,6 +245,29 @@ describe("a cluster with a secret", () => {
       assert.deepEqual(await access(), [0, 200]);
     },
   );
+
+  itWithSite("keeps a revocation if it is restored to an earlier point", async (site) => {
+    site.addresses = site.addresses.slice(0, 1);
+    mkdirSync(site.path("backups"));
+    const node = site.node(1, []);
+    await node.start(["--bootstrap", "--backup", site.path("backups")]);
+    await site.ok("put key value");
+    await site.ok("tls client web --role reader --out web");
+    await site.ok("backup run backups");
+    const { id } = documentOf(await site.run("tls revoke web -o json"));
+    await eventually({
+      what: "the destination to have the revocation",
+      look: () =>
+        readdirSync(site.path("backups")).filter((name) => name.endsWith(".members"))
+          .some((name) => readIfPresent(site.path("backups", name)).includes(id)) || null,
+    });
+    await node.stop();
+    rmSync(site.path("1"), { recursive: true });
+    await site.ok("backup restore backups --data 1 --id 1");
+    await node.start();
+    assert.equal(await site.ok("get key"), "value");
+    assertExit(await site.run("get key --tls-dir web"), 8);
+  });
 
   itWithSite("never starts without it, and changes no file when it refuses", async (site) => {
     const start = `start --id 1 --bootstrap --data 1 --listen ${site.addresses[0]}`;

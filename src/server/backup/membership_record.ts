@@ -17,7 +17,7 @@
  */
 import type { LostPeriod } from "../../base/recovery_record.ts";
 import { sha256OfText } from "../../base/runtime/sha256.ts";
-import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
+import type { Address, ClusterId, Index, NodeId, Revocation } from "../../base/types.ts";
 import { clusterFilePrefix, paddedNumber } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 
@@ -72,6 +72,8 @@ export interface MembershipRecord {
   readonly members: readonly RecordedMember[];
   /** The difference between the cluster's revisions and its log indexes. Omitted if 0. */
   readonly revisionOffset?: Index;
+  /** The cluster's revocation list, which a restore to an earlier point keeps. Omitted if empty. */
+  readonly revocations?: readonly Revocation[];
   readonly lineage: ClusterLineage;
 }
 

@@ -24,7 +24,8 @@ import {
   readBackupInfo,
 } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
-import { type Index, MachineKind } from "../../base/types.ts";
+import { type Index, MachineKind, type Revocation } from "../../base/types.ts";
+import { mergedRevocations } from "../node/cluster/revocation_plan.ts";
 import type { Entry } from "./archive_chunk.ts";
 import { chunksOf, readEntries, type Replay } from "./archive_entries.ts";
 import { type AutomaticPlan, planAutomatic } from "./automatic_plan.ts";
@@ -40,6 +41,7 @@ import {
 import { type Destination, type DestinationIo, withoutDeniedFolders } from "./destination.ts";
 import { readHistories } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
+import { type History, resolveHistories } from "./histories.ts";
 import { issuedRevisions } from "./issued_revisions.ts";
 import { readSnapshotContents, type SnapshotContents } from "./read_contents.ts";
 
@@ -164,7 +166,8 @@ export async function restoreFrom(
   const { destination, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = context;
   const { clusterName } = backup;
   const io = destination.open(context.signal);
-  const highestRevision = await highestRecordedRevision(io, clusterName);
+  const histories = await readHistories(io, clusterName);
+  const highestRevision = await highestRecordedRevision(io, clusterName, histories);
   const { file, plainBytes, runtime, rethrowWithAdvice } = await openBackup(
     { ...context, io },
     choice,
@@ -211,6 +214,8 @@ export async function restoreFrom(
     ...options,
     file,
     later,
+    completeRevocations: (list) =>
+      mergedRevocations([...recordedRevocations(histories, backup), ...list]),
     lost,
     path: dataPath,
     clusterName: drillName ?? clusterName,
@@ -224,9 +229,23 @@ export async function restoreFrom(
   return { ...restored, reachedMs, lost };
 }
 
+/**
+ * A restore often undoes the damage that a stolen credential has done. It must not admit that
+ * credential again, although the revocation follows the restored point.
+ */
+function recordedRevocations(histories: readonly History[], restored: Backup): Revocation[] {
+  const clusterIds = [restored.clusterId, ...resolveHistories(histories).currentIds];
+  return histories.filter(({ clusterId }) => clusterIds.includes(clusterId))
+    .flatMap(({ record }) => record?.revocations ?? []);
+}
+
 /** A membership record shows if the revisions were raised after the restored point. */
-async function highestRecordedRevision(io: DestinationIo, clusterName: string): Promise<Index> {
-  const recorded = (await readHistories(io, clusterName))
+async function highestRecordedRevision(
+  io: DestinationIo,
+  clusterName: string,
+  histories: readonly History[],
+): Promise<Index> {
+  const recorded = histories
     .map(({ record }) => (record?.index ?? 0) + (record?.revisionOffset ?? 0));
   return Math.max(highestRevisionOf(await io.list(clusterFilePrefix(clusterName))), ...recorded);
 }

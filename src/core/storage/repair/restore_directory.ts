@@ -34,7 +34,10 @@ import {
   FORMAT_MAX,
   type Index,
   type NodeId,
+  type Revocation,
+  REVOCATION_FORMAT,
   successorOf,
+  withRevocations,
 } from "../../../base/types.ts";
 import {
   createMarkerFile,
@@ -90,6 +93,8 @@ export interface RestoreOptions {
   readonly revisionFloorOf?: (kept: KeptState) => Promise<Index>;
   /** The entries after the snapshot, and the disk space that the restore and its replay need. */
   readonly later?: { readonly entries: LaterEntries; readonly neededBytes: number } | undefined;
+  /** Adds the revocations after the restored point to the list at that point. */
+  readonly completeRevocations?: (list: readonly Revocation[]) => readonly Revocation[];
   readonly lost?: LostPeriod | undefined;
   readonly segmentBytes?: number;
   readonly onProgress?: (step: "verify" | "copy", progress: BackupProgress) => void;
@@ -172,8 +177,12 @@ async function buildRestoredDirectory(
   const clusterId = isDrill ? toDrillId(randomHexId(random)) : randomHexId(random);
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
-  const toSingleMember = (before: Configuration): Configuration =>
-    successorOf(before, configurationOf(members, before.format));
+  const toSingleMember = (before: Configuration): Configuration => {
+    const alone = successorOf(before, configurationOf(members, before.format));
+    const { completeRevocations } = options;
+    if (completeRevocations === undefined || alone.format < REVOCATION_FORMAT) return alone;
+    return withRevocations(alone, completeRevocations(alone.revocations ?? []));
+  };
   const { later } = options;
   const meta = {
     ...from,

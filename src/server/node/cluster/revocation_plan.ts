@@ -46,6 +46,18 @@ export function planRevocations(
   return list;
 }
 
+/** Joins the entries of several lists. If they do not fit in one, the first entries are kept. */
+export function mergedRevocations(entries: readonly Revocation[]): Revocation[] {
+  const list: Revocation[] = [];
+  for (const entry of entries) {
+    const isKnown = list.some(({ id, source }) =>
+      id === entry.id && (source === "") === (entry.source === "")
+    );
+    if (!isKnown && encodedBytes([...list, entry]) <= REVOCATIONS_BYTES_MAX) list.push(entry);
+  }
+  return list;
+}
+
 /** Returns the member whose file lists the entry. */
 export function listingMember(
   { source }: Revocation,

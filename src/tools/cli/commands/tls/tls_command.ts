@@ -324,7 +324,7 @@ export const tlsRevoke = declareCommand({
   description:
     "Run it as an operator of the cluster. Every node then rejects the credential, and " +
     "closes its connections. A node that is down or joins later gets the list too, and so does " +
-    "a cluster that is restored from a later backup. The certificate of a member cannot be " +
+    "a cluster that is restored from its backups. The certificate of a member cannot be " +
     "revoked, nor the key that all holders of the secret share.\n\n" +
     "Revoking a certificate also revokes all other certificates for the same key. If you no " +
     "longer have the credential, pass the id that was printed when it was issued. A serial " +
