@@ -273,7 +273,9 @@ describe("a cluster with a secret", () => {
     const start = `start --id 1 --bootstrap --data 1 --listen ${site.addresses[0]}`;
     await site.ok("tls client web --role reader");
     const untouched = site.files();
-    assertExit(await site.run(start, { RAFT_SECRET: site.secret.slice(0, -1) }), 2);
+    for (const line of [start, `start --find ${site.addresses[0]} --voters 1 --data 1`]) {
+      assertExit(await site.run(line, { RAFT_SECRET: site.secret.slice(0, -1) }), 2);
+    }
     assertExit(await site.run(`${start} --secret-file missing`), 2);
     assertExit(await site.run(`${start} --tls-dir tls/web`), 2);
     assert.deepEqual([site.files(), existsSync(site.path("1"))], [untouched, false]);

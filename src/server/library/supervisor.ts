@@ -16,7 +16,7 @@ import { CLUSTER_DEFAULT } from "../../base/types.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import { readMembership } from "../../core/storage/directory/identity_file.ts";
-import { readableFiles } from "../../core/transport/credentials.ts";
+import { Credentials, hasSecret, readableFiles } from "../../core/transport/credentials.ts";
 import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
 import { runAutopilot } from "../autopilot/autopilot.ts";
 import type { AutopilotOptions, DiscoverySettings } from "../autopilot/autopilot_options.ts";
@@ -78,6 +78,7 @@ export async function supervise(
   );
   checkNodeOptions({ ...base, ...unused });
   await checkOpenPorts(options.runtime, base);
+  await checkSecret(options.runtime, base);
   checkArchiveKeys(options, unused.stateMachine);
   const absoluteNames = new Set<string>();
   const runtime = withAbsoluteDnsNames(options.runtime, absoluteNames);
@@ -148,6 +149,15 @@ export async function supervise(
     runNode,
   }).then(() => end(null), end);
   await lifecycle.nextStart(null);
+}
+
+/** The autopilot creates the data directory before it loads the credentials. */
+async function checkSecret(
+  { network, clock, files }: Runtime,
+  { tls }: NodeOptions,
+): Promise<void> {
+  if (tls === undefined || !hasSecret(tls)) return;
+  await new Credentials(tls, { network, clock, files, holder: "client" }).read();
 }
 
 /** Copies each field, because a custom runtime may define them as getters. */
