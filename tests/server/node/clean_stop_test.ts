@@ -51,10 +51,15 @@ class StopWorld extends ClusterWorld {
     const stream = await this.connect(node);
     let end = "no answer";
     const ask = (): void => void stream.write(new TextEncoder().encode(POST));
+    let received = "";
     stream.start({
       data: (chunk) => {
-        const answer = new TextDecoder().decode(chunk);
-        if (!answer.startsWith("HTTP/")) return;
+        // The network can split a response at any byte.
+        received += new TextDecoder().decode(chunk);
+        const [, length, body] = /content-length: (\d+)\r.*?\n\r\n(.*)/s.exec(received) ?? [];
+        if (body === undefined || body.length < Number(length)) return;
+        const answer = received;
+        received = "";
         this.writtenCount += 1;
         if (!answer.startsWith("HTTP/1.1 200")) end = answer;
         else if (answer.includes("connection: close")) end = "told";
