@@ -130,3 +130,13 @@ export function grantSqlFix(name: string): Words {
       `raft access allow ${shellQuote(name)} write --sql`,
   };
 }
+
+/** Advice for a token that browsers would send over the network unencrypted. */
+export const PLAIN_TOKEN_FIX: readonly Words[] = [
+  { program: "serve HTTPS: the option tls", command: "serve HTTPS: add --http-tls" },
+  "or serve the page on a loopback address",
+  {
+    program: "or, if you trust everyone on the network, set insecure: true",
+    command: "or, if you trust everyone on the network, add --insecure",
+  },
+];

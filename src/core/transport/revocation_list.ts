@@ -28,7 +28,7 @@ export class RevocationListError extends InvalidRequestError {
       ...options,
       fix: [
         `restore the whole file, and make it readable; an empty list is the single line "${LIST_END}"`,
-        "if you have never used the file, do not name it: raft tls revoke needs none",
+        "if you have never used the file, do not name it; the cluster keeps its own list",
       ],
     });
   }

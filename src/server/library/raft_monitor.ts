@@ -16,7 +16,7 @@ import { type Logger, silentLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { checkAllowedHosts } from "../node/options/check_options.ts";
 import { isOnNetwork } from "../node/options/open_ports.ts";
-import { PLAIN_TOKEN_FIX } from "../pages/page_advice.ts";
+import { PLAIN_TOKEN_FIX } from "../../base/security_advice.ts";
 import { serverIssuer } from "../node/port/server_issuer.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import type * as httpPages from "../pages/http_pages.ts";

@@ -1,5 +1,4 @@
 /** Error messages and advice about access to a node's HTTP pages. */
-import type { Words } from "../../base/advice.ts";
 
 export const NO_TOKEN = "This page requires a token or an operator certificate: start the node " +
   "with --http-token FILE, or with --http-tls (in a program: the options token and tls)";
@@ -10,16 +9,6 @@ export function operatorRequiredMessage(reason: string): string {
 
 export const TOKEN_REQUIRED =
   "This page requires the token from --http-token, in the header Authorization: Bearer TOKEN";
-
-/** Advice for a token that browsers would send over the network unencrypted. */
-export const PLAIN_TOKEN_FIX: readonly Words[] = [
-  { program: "serve HTTPS: the option tls", command: "serve HTTPS: add --http-tls" },
-  "or serve the page on a loopback address",
-  {
-    program: "or, if you trust everyone on the network, set insecure: true",
-    command: "or, if you trust everyone on the network, add --insecure",
-  },
-];
 
 /** The name under which access rules apply to a viewer who has the token. */
 export const TOKEN_NAME = "http-token";

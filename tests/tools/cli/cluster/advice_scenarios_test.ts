@@ -30,6 +30,6 @@ it("health_advice_test.ts has a scenario for every finding code and every action
   const tested = Object.values(scenarios).flatMap(({ advice, findings }) => [advice, ...findings]);
   const untested = [...DERIVED_CODES, ...NOTE_CODES, ...ACTION_CODES]
     .filter((code) => !tested.includes(code));
-  // `other_cluster_fix` never becomes a finding, and `other` comes only from another release.
-  assert.deepEqual(untested, ["other_cluster_fix", "other"]);
+  // `other_cluster_fix` never becomes a finding. The other two need a node of another release.
+  assert.deepEqual(untested, ["revocation_local", "other_cluster_fix", "other"]);
 });
