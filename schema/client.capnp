@@ -449,6 +449,8 @@ struct RevocationStatus {
 
   followsCluster @2 :Bool;
   # True if the node's release enforces the cluster's list too, and not only the node's own file.
+  exceedsList @3 :Bool;
+  # True if the node's own file does not fit in the cluster's list, so each node needs a copy.
 }
 
 struct PendingReplacement {

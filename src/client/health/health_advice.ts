@@ -19,7 +19,7 @@ export const USE_SAME_ARCHIVE: HealthAction = action(
 
 export const SHARE_REVOCATIONS: HealthAction = action(
   "check_node",
-  "finish the upgrade of every node, or copy revoked.txt to every node",
+  "copy revoked.txt to every node",
 );
 
 export const LOAD_SAME_EXTENSIONS: HealthAction = action(

@@ -325,3 +325,14 @@ it("names the nodes that enforce only their own revocation file, and warns if th
   assert.deepEqual(codes(13, ["a", true], ["b", true], ["a", true]), ["revocations_differ 1,2,3"]);
   assert.deepEqual(codes(14, ["a", true], ["b", true], ["a", true]), []);
 });
+
+it("compares the revocation files if one does not fit in the cluster's list", () => {
+  const codes = (...digests: string[]) => {
+    const fields = Object.fromEntries(digests.map((digest, at) => [at + 1, {
+      format: 14,
+      revocations: { count: 600, digest, followsCluster: true, exceedsList: digest === "a" },
+    }]));
+    return verdictOf(survey({ fields })).findings.map(({ code }) => code);
+  };
+  assert.deepEqual([codes("a", "a", "a"), codes("a", "b", "a")], [[], ["revocations_differ"]]);
+});

@@ -9,7 +9,7 @@ import { counted } from "../../../base/counted.ts";
 import { errorMessage, RaftError } from "../../../base/errors.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { REVOCATION_FORMAT, type RevocationChange } from "../../../base/types.ts";
-import type { Requests } from "../../../core/driver/requests/requests.ts";
+import type { RaftStatus, Requests } from "../../../core/driver/requests/requests.ts";
 import { errorCodeOf } from "./error_code.ts";
 import { ForwardedError, Forwarder } from "./forwarder.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -20,6 +20,7 @@ import { listingMember } from "../cluster/revocation_plan.ts";
 const REFUSED_RETRY_MS = 60_000;
 
 const PROTECTED_IDS = "a member, or all holders of the secret, use that key";
+const LIST_FULL = "the cluster's list has no space for them";
 
 type Deps =
   & Dependencies<"runtime" | "timing" | "timers" | "signal" | "directory" | "port">
@@ -47,11 +48,18 @@ export class RevocationSync {
     return membership !== null && !isJoinPending;
   }
 
+  /** A file that does not fit is no fault if every node has it. Only health can compare them. */
+  get statusFields(): Partial<RaftStatus> {
+    if (this.#refused?.reason !== LIST_FULL) return {};
+    return { revocations: { ...this.#deps.port.certificate!.revocations, exceedsList: true } };
+  }
+
   get notes(): Note[] {
-    const count = this.#refused === null ? 0 : this.#ownChange().add.length;
+    if (this.#refused === null || this.#refused.reason === LIST_FULL) return [];
+    const count = this.#ownChange().add.length;
     if (count === 0) return [];
     const message = `no other node enforces ${counted(count, "id")} of its revocation file: ` +
-      this.#refused!.reason;
+      this.#refused.reason;
     return [{ code: "certificate", message }];
   }
 
@@ -126,7 +134,9 @@ export class RevocationSync {
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
       const code = error instanceof ForwardedError ? error.answer.code : errorCodeOf(error);
-      return code === "refused" || code === "invalidRequest" ? errorMessage(error) : null;
+      // The leader omits a protected id, so a refusal of the whole change is about its size.
+      if (code === "refused") return LIST_FULL;
+      return code === "invalidRequest" ? errorMessage(error) : null;
     } finally {
       signal.removeEventListener("abort", close);
       close();

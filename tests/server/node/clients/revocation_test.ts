@@ -140,6 +140,14 @@ describe("the cluster's revocation list", () => {
     assert.ok(world.node(WITNESS).status().noteCodes?.includes("certificate"));
   });
 
+  it("leaves a node's list that does not fit to that node, and reports this to health", async () => {
+    const revoked = Array.from({ length: 600 }, (_, at) => credentialIdOf(`client-${at}`));
+    const world = await TlsWorld.open(() => ({ tls: { ...TLS, revoked } }));
+    assert.deepEqual(await accepting(world, "client-599"), []);
+    const { noteCodes = [], revocations } = world.node(world.follower).status();
+    assert.deepEqual([noteCodes.includes("certificate"), revocations?.exceedsList], [false, true]);
+  });
+
   it("is refused while a member holds the cluster in an older format", async () => {
     const world = await TlsWorld.open((id) => id === 1 ? { formatMax: 13 } : {});
     await assert.rejects(send(world, { add: [entryOf("eve")] }), { code: "refused" });
