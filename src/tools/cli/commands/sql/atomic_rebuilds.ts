@@ -12,7 +12,6 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { decodeCell } from "../../../../stores/sql/protocol/statement_result.ts";
 import { quoteString } from "../../../../stores/sql/text/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { positionOf } from "./dot_commands.ts";
 import {
   changesRows,
   changesSchema,
@@ -22,7 +21,8 @@ import {
   type Rebuild,
   tableUseOf,
 } from "./find_rebuild.ts";
-import { readAhead } from "./read_ahead.ts";
+import { type JoinedStatements, readAhead } from "./read_ahead.ts";
+import { SplitRebuildGuard } from "./split_rebuilds.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
 import type { Statement } from "./statement_reader.ts";
 
@@ -30,8 +30,6 @@ const COUNT_VIOLATIONS = "SELECT count(*) FROM pragma_foreign_key_check";
 const COUNT_REFERENCES = "SELECT count(*) FROM sqlite_schema child, " +
   "pragma_foreign_key_list(child.name) link WHERE child.type = 'table' AND lower(link.[table]) IN";
 const ROLLBACK_TIMEOUT_MS = 5_000;
-const OWN_TRANSACTION_FIX = "put the whole rebuild between BEGIN and COMMIT, after " +
-  "PRAGMA foreign_keys = OFF";
 
 type Batches = AsyncGenerator<Statement[], void>;
 
@@ -51,9 +49,7 @@ export async function* withAtomicRebuilds(
 ): Batches {
   const planner = new RebuildPlanner(session);
   const needsMore = (batch: readonly Statement[]): boolean => planner.needsMore(batch);
-  for await (const { statements, isEnd } of readAhead(input, session.clock, needsMore)) {
-    yield* planner.run(statements, isEnd);
-  }
+  for await (const joined of readAhead(input, session.clock, needsMore)) yield* planner.run(joined);
 }
 
 /** Splits before and after each statement that can begin or end a transaction. */
@@ -107,39 +103,24 @@ function extendRebuilds(
 
 class RebuildPlanner {
   readonly #session: Session;
-  /** The tables that the open transaction has copied, with the position of each copy. */
-  readonly #openCopies = new Map<string, string>();
-  /** Other clients may have written to these tables since their copy. */
-  readonly #committedCopies = new Map<string, string>();
-  readonly #temporaryTables = new Set<string>();
-  /** The tables that have received a copy. */
-  readonly #filledTables = new Set<string>();
+  readonly #guard: SplitRebuildGuard;
 
   constructor(session: Session) {
     this.#session = session;
+    this.#guard = new SplitRebuildGuard(session.stream);
   }
 
   /** True if the statements after `batch` can decide how it must run. */
   needsMore(batch: readonly Statement[]): boolean {
-    if (this.#session.stream.isInTransaction && batch.every(fitsTransaction)) {
-      return batch.some((one) => this.#committedCopies.has(tableUseOf(one).removes ?? ""));
-    }
+    if (batch.some((one) => this.#guard.followsCommittedCopy(one))) return true;
+    if (this.#session.stream.isInTransaction && batch.every(fitsTransaction)) return false;
     return batch.some((one) => changesSchema(one) || tableUseOf(one).copies !== undefined);
   }
 
-  /** `isEnd` is true if no statement follows these. */
-  async *run(statements: readonly Statement[], isEnd: boolean): Batches {
-    // A table whose rows do not return, such as a staging table, is not being rebuilt.
-    const mayReturn = (table: string): boolean =>
-      !isEnd || statements.map(tableUseOf).some(({ adds, removes, fills, copies = [] }) => {
-        const isRenamedToIt = adds === table && removes !== undefined;
-        return isRenamedToIt ||
-          (fills === table && copies.some((one) => this.#filledTables.has(one)));
-      });
-    for (const part of splitAtTransactions(statements)) {
-      for await (const batch of this.#addTransactions(part)) {
-        yield* this.#refuseSplitRebuilds(batch, mayReturn);
-      }
+  async *run(input: JoinedStatements): Batches {
+    this.#guard.expect(input);
+    for (const part of splitAtTransactions(input.statements)) {
+      for await (const batch of this.#addTransactions(part)) yield* this.#guard.check(batch);
     }
   }
 
@@ -208,46 +189,6 @@ class RebuildPlanner {
       if (error instanceof Error && error.message.includes("foreign key mismatch")) return null;
       throw error;
     }
-  }
-
-  /**
-   * Stops before a table is removed if its copy was committed earlier. That happens if the script
-   * has a `COMMIT` or a `VACUUM` in between, or if the rest of the rebuild has arrived too late.
-   */
-  *#refuseSplitRebuilds(
-    batch: Statement[],
-    mayReturn: (table: string) => boolean,
-  ): Generator<Statement[], void> {
-    for (const [at, statement] of batch.entries()) {
-      const { copies = [], fills, removes, adds, isTemporary } = tableUseOf(statement);
-      if (fills !== undefined) this.#filledTables.add(fills);
-      if (isTemporary) this.#temporaryTables.add(adds!);
-      for (const table of copies) {
-        // A script can copy most rows first, and the rest in the transaction that removes the table.
-        this.#committedCopies.delete(table);
-        this.#openCopies.set(table, positionOf(statement));
-      }
-      if (removes === undefined) continue;
-      const copy = this.#committedCopies.get(removes);
-      this.#committedCopies.delete(removes);
-      this.#openCopies.delete(removes);
-      if (copy === undefined || this.#temporaryTables.has(removes)) continue;
-      if (!mayReturn(removes)) continue;
-      yield batch.slice(0, at);
-      throw new CommandFailure(
-        `Refused to remove the table "${removes}" on ${positionOf(statement)}`,
-        {
-          exit: ExitCode.refused,
-          applied: "no",
-          why: [`its copy on ${copy} is in another transaction, so it may lack newer writes`],
-          fix: [OWN_TRANSACTION_FIX],
-        },
-      );
-    }
-    yield batch;
-    if (this.#session.stream.isInTransaction) return;
-    for (const [table, position] of this.#openCopies) this.#committedCopies.set(table, position);
-    this.#openCopies.clear();
   }
 
   /** Returns the first value of the result as a number. */

@@ -13,6 +13,7 @@ const ROW_CHANGES = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"];
 const SCHEMA_CHANGES = ["CREATE", "ALTER", "DROP"];
 const NOT_IN_TRANSACTION = ["BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE", "VACUUM"];
 const PRECEDES_SOURCE = ["from", "join", ",", ".", "("];
+const IF_NOT_EXISTS = /\btable\s+if\s+not\s+exists\b/i;
 const OFF_VALUES = ["0", "off", "no", "false"];
 
 /** What a statement does to tables. The names are in lower case. */
@@ -21,12 +22,17 @@ export interface TableUse {
   readonly copies?: readonly string[];
   readonly fills?: string;
   readonly updates?: string;
+  readonly deletesFrom?: string;
+  /** True for a `DELETE` with `WHERE`. */
+  readonly hasCondition?: boolean;
   readonly dropsColumnOf?: string;
   /** The table that it drops or renames. */
   readonly removes?: string;
   /** The table that it creates, or the new name of a table. */
   readonly adds?: string;
   readonly isTemporary?: boolean;
+  /** True for `CREATE TABLE IF NOT EXISTS`. */
+  readonly mayExist?: boolean;
 }
 
 function readTable(tokens: Tokenizer): string {
@@ -49,8 +55,9 @@ function useOfCreate(tokens: Tokenizer, sql: string): TableUse {
   skipToken(tokens, "virtual");
   if (!skipToken(tokens, "table")) return {};
   const adds = readTable(tokens);
-  if (!skipToken(tokens, "as")) return { adds, isTemporary };
-  return { adds, isTemporary, fills: adds, copies: sourcesOf(sql) };
+  const created = { adds, isTemporary, mayExist: IF_NOT_EXISTS.test(sql) };
+  if (!skipToken(tokens, "as")) return created;
+  return { ...created, fills: adds, copies: sourcesOf(sql) };
 }
 
 function useOfAlter(tokens: Tokenizer): TableUse {
@@ -84,6 +91,9 @@ export function tableUseOf({ keyword, text }: Statement): TableUse {
     case "REPLACE":
     case "WITH":
       return useOfInsert(tokens, text);
+    case "DELETE":
+      skipToken(tokens, "from");
+      return { deletesFrom: readTable(tokens), hasCondition: wordsOf(text).includes("where") };
     case "UPDATE":
       if (skipToken(tokens, "or")) tokens.next();
       return { updates: readTable(tokens) };
