@@ -142,7 +142,8 @@ export class Connection {
     if (mayChangeSchema) this.#hasFallibleIndex = null;
     // SQLite ignores this pragma inside a transaction.
     if (setsPragma && !(pragma.name === "foreign_keys" && this.isInTransaction)) {
-      this.#trackPragma(pragma.name);
+      if (statement.resetsForeignKeys) this.#resetForeignKeys();
+      else this.#trackPragma(pragma.name);
     }
     this.#setWritable(isWritable);
     const limit = pagesMax + (verb === "delete" || verb === "drop" ? DELETION_EXTRA_PAGES : 0);
@@ -169,6 +170,7 @@ export class Connection {
 
   /** Updates the stream's `pragmas`, and returns its counters. */
   save(pragmas: Map<string, number>): Counters {
+    if (!this.hasSetForeignKeys) pragmas.delete("foreign_keys");
     for (const name of this.#pragmaDefaults.keys()) pragmas.set(name, this.#readPragma(name));
     return this.counters.read();
   }
@@ -188,6 +190,12 @@ export class Connection {
   get defersNextTransaction(): boolean {
     const name = "defer_foreign_keys";
     return this.#pragmaDefaults.has(name) && !this.isInTransaction && this.#readPragma(name) === 1;
+  }
+
+  #resetForeignKeys(): void {
+    // The client's statement can still fail, and the next stream must not inherit the old value.
+    this.#nativeDatabase.exec("PRAGMA foreign_keys = ON");
+    this.#pragmaDefaults.delete("foreign_keys");
   }
 
   #trackPragma(name: string): void {

@@ -7,7 +7,7 @@
  * @module
  */
 import { classifyHead, type StatementHead } from "./statement_head.ts";
-import { checkPragma, type Pragma } from "./pragmas.ts";
+import { checkPragma, type Pragma, RESET_FOREIGN_KEYS } from "./pragmas.ts";
 import { refusal, SqlError } from "./sql_error.ts";
 import { findStatement, Tokenizer, unquote } from "./tokenizer.ts";
 
@@ -55,6 +55,7 @@ export interface Statement {
   /** Names by position: "?" if the parameter has no name, and undefined if it is unused. */
   readonly parameters: readonly (string | undefined)[];
   readonly pragma: Pragma | null;
+  readonly resetsForeignKeys: boolean;
 }
 
 const cache = new Map<string, Statement>();
@@ -136,6 +137,7 @@ export function classifyStatement(sql: string): Statement {
     mayUseVectorIndex: /vector_(top_k|idx)/i.test(sql),
     parameters: assignParameterPositions(variables),
     pragma,
+    resetsForeignKeys: sql === RESET_FOREIGN_KEYS,
   };
 }
 

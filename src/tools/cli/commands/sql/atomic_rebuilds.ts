@@ -10,6 +10,7 @@
  */
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { decodeCell } from "../../../../stores/sql/protocol/statement_result.ts";
+import { RESET_FOREIGN_KEYS } from "../../../../stores/sql/text/pragmas.ts";
 import { quoteString } from "../../../../stores/sql/text/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import {
@@ -26,7 +27,7 @@ import { SplitRebuildGuard } from "./split_rebuilds.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
 import type { Statement } from "./statement_reader.ts";
 
-const COUNT_VIOLATIONS = "SELECT count(*) FROM pragma_foreign_key_check";
+const COUNT_VIOLATIONS = "SELECT count(*) FROM pragma_foreign_key_check WHERE lower(parent) NOT IN";
 const COUNT_REFERENCES = "SELECT count(*) FROM sqlite_schema child, " +
   "pragma_foreign_key_list(child.name) link WHERE child.type = 'table' AND lower(link.[table]) IN";
 const ROLLBACK_TIMEOUT_MS = 5_000;
@@ -101,6 +102,14 @@ function extendRebuilds(
   return extended;
 }
 
+/** Returns the tables that the statements drop, and neither create nor replace. */
+function discardedTables(statements: readonly Statement[]): string[] {
+  const uses = statements.map(tableUseOf);
+  const added = new Set(uses.map(({ adds }) => adds));
+  const dropped = uses.flatMap(({ adds, removes }) => adds === undefined ? removes ?? [] : []);
+  return dropped.filter((table) => !added.has(table));
+}
+
 class RebuildPlanner {
   readonly #session: Session;
   readonly #guard: SplitRebuildGuard;
@@ -144,13 +153,18 @@ class RebuildPlanner {
     const needsCheck = turnsKeysOff &&
       statements.some((one, at) => changesRows(one) && areKeysOn[at]);
     const setKeys = (isOn: boolean): string => `PRAGMA foreign_keys = ${isOn ? "ON" : "OFF"}`;
+    const wereKeysSet = stream.session?.pragmas.has("foreign_keys") ?? true;
+    const areKeysSet = wereKeysSet || statements.some((one) => foreignKeysSetBy(one) !== null);
+    // A script that has not set the pragma may drop a parent table (drop_table.ts).
+    const unchecked = areKeysSet ? [] : discardedTables(statements);
+    const countViolations = `${COUNT_VIOLATIONS} (${unchecked.map(quoteString)})`;
     let isCommitted = false;
     try {
       if (turnsKeysOff) await this.#run(setKeys(false));
       await this.#run("BEGIN IMMEDIATE");
-      const oldViolations = needsCheck ? await this.#countOldViolations() : null;
+      const oldViolations = needsCheck ? await this.#countOldViolations(countViolations) : null;
       yield statements.map((statement) => ({ ...statement, isLast: false, isInRebuild: true }));
-      if (oldViolations !== null && await this.#run(COUNT_VIOLATIONS) > oldViolations) {
+      if (oldViolations !== null && await this.#run(countViolations) > oldViolations) {
         throw new CommandFailure("The rebuild of a table would violate a foreign key", {
           exit: ExitCode.condition,
           applied: "no",
@@ -166,9 +180,11 @@ class RebuildPlanner {
       // The prompt continues after an error. These calls ignore Ctrl-C, and their own failures.
       const undo = { timeoutMs: ROLLBACK_TIMEOUT_MS, cannotCommit: true };
       if (!isCommitted) await stream.run(["ROLLBACK"], undo);
-      if (!isCommitted && turnsKeysOff) await stream.run([setKeys(areKeysOn[0]!)], undo);
+      const restoreKeys = wereKeysSet ? setKeys(areKeysOn[0]!) : RESET_FOREIGN_KEYS;
+      if (!isCommitted && turnsKeysOff) await stream.run([restoreKeys], undo);
     }
-    if (turnsKeysOff) await this.#run(setKeys(areKeysOn.at(-1)!));
+    if (areKeysSet) await this.#run(setKeys(areKeysOn.at(-1)!));
+    else if (turnsKeysOff) await this.#run(RESET_FOREIGN_KEYS);
   }
 
   /** True if the statements remove a table that has children, or replace one that may get some. */
@@ -182,9 +198,9 @@ class RebuildPlanner {
   }
 
   /** Returns null if a foreign key has no parent key. SQLite then cannot check the database. */
-  async #countOldViolations(): Promise<number | null> {
+  async #countOldViolations(query: string): Promise<number | null> {
     try {
-      return await this.#run(COUNT_VIOLATIONS);
+      return await this.#run(query);
     } catch (error) {
       if (error instanceof Error && error.message.includes("foreign key mismatch")) return null;
       throw error;

@@ -95,7 +95,7 @@ export class SplitRebuildGuard {
     if (untilReturn === null) {
       // A script that moves some rows to an existing table, such as an archive, is no rebuild.
       const movesRows = use.hasCondition &&
- ![...copy.targets].some((target) => this.#newTables.has(target));
+        ![...copy.targets].some((target) => this.#newTables.has(target));
       if (this.#input.isEnd || movesRows) return null;
     } else this.#copies.delete(table);
 

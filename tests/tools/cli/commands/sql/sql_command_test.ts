@@ -418,18 +418,84 @@ describe("raft sql", () => {
       assert.deepEqual(await bench.failure(script), [ExitCode.refused]);
       await bench.sql("DROP TABLE n");
     }
-    const host = newHost();
-    host.standardInput.chunks = async function* () {
-      const copied = bench.calls.next("INSERT INTO n");
-      yield new TextEncoder().encode(COPY);
-      await copied;
-      yield new TextEncoder().encode(SWAP);
-    };
-    assert.equal((await bench.run(["sql"], host)).exit, ExitCode.refused);
+    assert.equal(await runStalled(bench, COPY, "INSERT INTO n", SWAP), ExitCode.refused);
     const staged = "BEGIN; INSERT INTO t SELECT a FROM n; COMMIT; DROP TABLE n; SELECT a FROM t";
     assert.equal(await bench.sql(staged), "1\n2\n");
     const catchesUp = `${KEYS_OFF} ${COPY} BEGIN; REPLACE INTO n SELECT a FROM p; ${SWAP} COMMIT`;
     assert.equal(await bench.sql(`${catchesUp}; SELECT a FROM c`), "1\n2\n");
+  });
+
+  /** Runs a script from a pipe that stays open, and delivers `rest` after `awaited` has run. */
+  async function runStalled(bench: Bench, start: string, awaited: string, rest: string) {
+    const host = newHost();
+    host.standardInput.chunks = async function* () {
+      const hasRun = bench.calls.next(awaited);
+      yield new TextEncoder().encode(start);
+      await hasRun;
+      yield new TextEncoder().encode(rest);
+    };
+    return (await bench.run(["sql"], host)).exit;
+  }
+
+  const PARK = "CREATE TEMP TABLE n AS SELECT a FROM t;";
+  const REFILL = "INSERT INTO t SELECT a FROM n;";
+
+  test("refuses to empty a table if its copy or its refill is in another transaction", async (bench) => {
+    await bench.sql("INSERT INTO t VALUES (1)");
+    const scripts = [
+      `BEGIN; ${PARK} COMMIT; DELETE FROM t; ${REFILL}`,
+      `BEGIN; ${PARK} COMMIT; BEGIN; DELETE FROM t WHERE a > 0; ${REFILL} COMMIT`,
+      `BEGIN; ${PARK} DELETE FROM t; COMMIT; ${REFILL}`,
+      `${PARK} DELETE FROM t; BEGIN; ${REFILL} COMMIT`,
+      `${PARK} DROP TABLE t; VACUUM; CREATE TABLE t (a); ${REFILL}`,
+    ];
+    for (const script of scripts) {
+      assert.deepEqual(await bench.failure(script), [ExitCode.refused], script);
+      assert.equal(await bench.sql("SELECT a FROM t"), "1\n", script);
+    }
+    await bench.sql(`BEGIN; ${PARK} DELETE FROM t; SAVEPOINT s; ${REFILL} COMMIT`);
+    const moves = `BEGIN; ${PARK} COMMIT; DELETE FROM t; SELECT a FROM n; SELECT a FROM t`;
+    assert.equal(await bench.sql(moves), "1\n");
+  });
+
+  test("refuses to empty a table if a pipe stalls in its rebuild", async (bench) => {
+    await bench.sql("INSERT INTO t VALUES (1)");
+    const stalls = [
+      [PARK, `DELETE FROM t; ${REFILL}`],
+      [`${PARK} DELETE FROM t WHERE a > 0;`, REFILL],
+      [`${PARK} DROP TABLE t; CREATE TABLE t (a);`, REFILL],
+    ] as const;
+    for (const [start, rest] of stalls) {
+      assert.equal(await runStalled(bench, start, "TEMP TABLE n", rest), ExitCode.refused, start);
+      assert.equal(await bench.sql("SELECT a FROM t"), "1\n", start);
+    }
+  });
+
+  test("runs complete rebuilds and moves of rows while a pipe stays open", async (bench) => {
+    await bench.sql(`${FAMILY} CREATE TABLE old (a)`);
+    const script = `${COPY} ${SWAP}
+      CREATE TABLE n AS SELECT a FROM c; DELETE FROM c; INSERT INTO c SELECT a FROM n; DROP TABLE n;
+      CREATE TABLE s AS SELECT 1 a; INSERT INTO t SELECT a FROM s; DROP TABLE s;
+      INSERT INTO old SELECT a FROM t WHERE a = 1; DELETE FROM t WHERE a = 1; SELECT 'waits';`;
+    assert.equal(await runStalled(bench, script, "waits", ""), 0);
+    assert.equal(await bench.sql("SELECT a FROM old; SELECT a FROM c"), "1\n1\n2\n");
+  });
+
+  test("lets a script drop a parent after a rebuild, unless it has turned foreign keys on", async (bench) => {
+    await bench.sql(`${FAMILY} CREATE TABLE d (a REFERENCES q ON DELETE CASCADE)`);
+    const parent = "CREATE TABLE q (a PRIMARY KEY); INSERT INTO q VALUES (1);";
+    await bench.sql(`${parent} INSERT INTO d VALUES (1)`);
+    for (const between of ["SELECT 1;", "", "CREATE TEMP TABLE x (a); SELECT 1;"]) {
+      const script = `${COPY} ${SWAP} ${between} DROP TABLE q;`;
+      for (const keysOn of ["PRAGMA foreign_keys=ON;", "PRAGMA foreign_keys=ON; SELECT 1;"]) {
+        assert.equal((await bench.failure(keysOn + script))[0], ExitCode.condition, script);
+      }
+      const output = await bench.sql(
+        `${script} SELECT a, foreign_keys FROM d, pragma_foreign_keys`,
+      );
+      assert.match(output, /^1\|1$/m, script);
+      await bench.sql(parent);
+    }
   });
 
   test("binds parameters as values in every statement", async (bench) => {
