@@ -15,6 +15,7 @@ import { listRecent } from "./archive_listing.ts";
 import { planAutomatic } from "./automatic_plan.ts";
 import { laterChangesAdvice } from "./backup_advice.ts";
 import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
+import type { DestinationIo } from "./destination.ts";
 import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
 import { planReplay, type ReplayRequest, type Target } from "./replay_plan.ts";
@@ -35,6 +36,12 @@ interface PointChoice extends Omit<ReplayRequest, "target"> {
 
 interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress">, PointChoice {
   readonly nodeId: NodeId;
+}
+
+interface ChosenEnd extends Pick<ReplayRequest, "warn"> {
+  /** The latest backup of the cluster that is restored or exported. */
+  readonly latest: Backup;
+  readonly index: Index;
 }
 
 export interface ManualRestore extends RestoredPoint {
@@ -113,14 +120,22 @@ export async function restoreManually(
 /** Reports what the destination has, and the restore up to `index` does not reflect. */
 async function warnAboutArchive(
   { destination, signal }: RestoreContext,
-  { latest, index, warn }: Pick<ReplayRequest, "warn"> & { latest: Backup; index: Index },
+  { latest, index, warn }: ChosenEnd,
 ): Promise<void> {
   const io = destination.open(signal);
   const end = (await listRecent(io, latest.clusterId, latest.index)).at(-1);
   if (end && end.index > index) warn(laterChangesAdvice(destination.name, latest, end));
+  await warnAboutEarlierRestores(io, { latest, index, warn });
+}
+
+/** Warns if the data up to `index` ignores an earlier restore, whose cluster has no backup. */
+export async function warnAboutEarlierRestores(
+  io: DestinationIo,
+  { latest, index, warn }: ChosenEnd,
+): Promise<void> {
   const automatic = await planAutomatic(io, latest);
   if (automatic.isCut && automatic.index < index) {
-    warn(`this restore includes changes that an earlier one undid with --at ${automatic.index}`);
+    warn(`the result includes changes that an earlier restore undid with --at ${automatic.index}`);
   }
   for (const { file } of automatic.orphans) {
     warn(`the writes up to ${file} cannot be restored, because their cluster has no backup`);

@@ -375,6 +375,17 @@ describe("a manually restored cluster without a backup", () => {
     assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
   });
 
+  it("makes an export warn that it includes the undone changes", async () => {
+    const world = await rolledBack();
+    world.stopAll();
+    world.fail();
+    const latest = await world.exportAt("latest");
+    const cutIndex = /undid with --at (\d+)/.exec(latest.errors)?.[1];
+    assert.ok(cutIndex !== undefined, latest.errors);
+    const atCut = await world.exportAt(cutIndex);
+    assert.deepEqual([latest.list, atCut.list, atCut.errors], [[1, 2, 3], [1], ""]);
+  });
+
   it("keeps its cut if it could not list the old archive", async () => {
     const world = await rolledBack(/\.snapshot\.|archive\./);
     world.stopAll();

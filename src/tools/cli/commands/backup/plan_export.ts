@@ -10,7 +10,10 @@ import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
 import { chunksOf, readEntries } from "../../../../server/backup/archive_entries.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
-import { planChosenPoint } from "../../../../server/backup/manual_restore.ts";
+import {
+  planChosenPoint,
+  warnAboutEarlierRestores,
+} from "../../../../server/backup/manual_restore.ts";
 import { readBackupContents } from "../../../../server/backup/restore_backup.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ProgressCallback } from "../../output/progress_bar.ts";
@@ -47,13 +50,19 @@ export async function planExport(
   }
   const destination = await openDestination(context, { pathOrUrl: from, values: options });
   const chosen = await chooseBackup(destination, { runtime, signal, clusterName, file });
+  const warn = (message: string): void => context.warn(`warning: ${message}`);
   const replay = await planChosenPoint({ runtime, destination, signal }, {
     target,
     backup: chosen,
     isNamed: file !== undefined,
-    warn: (message) => context.warn(`warning: ${message}`),
+    warn,
   });
-  const source = { ...options, opened: destination, file: (replay?.backup ?? chosen).file };
+  const first = replay?.backup ?? chosen;
+  const end = { latest: first, index: replay?.index ?? chosen.index, warn };
+  await warnAboutEarlierRestores(destination.open(signal), end).catch((error) =>
+    warn(`cannot check for earlier restores: ${error.message}`)
+  );
+  const source = { ...options, opened: destination, file: first.file };
   if (replay === undefined) return { source, replay: null };
   const { archive, backup, index: lastIndex } = replay;
   if (at === undefined && lastIndex === backup.index) return { source, replay: null };
