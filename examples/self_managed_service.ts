@@ -1,8 +1,8 @@
 /**
  * An HTTP service that runs the same code on every instance. The instances find each other, replace
- * a lost instance, and restore their backup if all disks are lost. It needs `npm install zod`.
+ * a lost instance, and restore their backup if all disks are lost. It needs `npm install zod`,
+ * a folder `backups`, and on a network address the result of `raft secret new` in RAFT_SECRET.
  *
- *   mkdir backups
  *   HTTP=8001 LISTEN=127.0.0.1:7301 DATA=data/a npx tsx self_managed_service.ts
  *
  * Run two more with their own HTTP port and DATA, and LISTEN on the ports 7302 and 7303. Then:
@@ -47,13 +47,11 @@ const server = createServer(async ({ url, method = "GET" }, outgoing) => {
   }
 }).listen(Number(env["HTTP"] ?? 8001), env["HOST"] ?? "127.0.0.1");
 
-// On a network address, the nodes need the result of `raft secret new`.
-const secret = env["RAFT_SECRET"];
 const raft = await Raft.start({
   clusterName: "poll",
   dataPath: env["DATA"] ?? "data/a",
   listen: env["LISTEN"] ?? "127.0.0.1:7301",
-  tls: secret ? { secret } : undefined,
+  tls: env["RAFT_SECRET"] ? { secret: env["RAFT_SECRET"] } : undefined,
   discovery: {
     find: env["FIND"] ?? "127.0.0.1:7301,127.0.0.1:7302,127.0.0.1:7303",
     voters: 3,

@@ -80,7 +80,9 @@ describe("the SQL store with TLS", () => {
     const status = node.status();
     const viewer = world.clientAt(world.leader, "viewer", "reader");
     const events = await world.settle(viewer.events({ endpoint: node.address }));
-    assert.deepEqual([linesOf("sql_slow").length, status.noteCodes], [1, ["sql_waiting"]]);
+    // The nodes of this world have `tlsOptional`.
+    const codes = ["sql_waiting", "tls_optional"];
+    assert.deepEqual([linesOf("sql_slow").length, status.noteCodes], [1, codes]);
     assert.doesNotMatch(JSON.stringify([status.notes, events]), /SELECT|INSERT|sql_slow/);
     const { statements, longestWaitMs, databaseBytes } = node.readings().sql!;
     assert.deepEqual([statements, Math.round(longestWaitMs / 1000), databaseBytes], [2, 6, 4096]);
