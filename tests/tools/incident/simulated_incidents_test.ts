@@ -30,8 +30,18 @@ function withGaps(boxes: readonly RecorderData[]): RecorderData[] {
   });
 }
 
-/** Asserts that each received message matches an earlier send. Returns the number of pairs. */
-function checkOrder(turns: readonly IncidentTurn[]): number {
+/** Returns how often the message with this key was sent. */
+function countSends(turns: readonly IncidentTurn[], key: string): number {
+  return turns.flatMap(({ nodeId, records }) =>
+    records.filter((one) => one.type === "send" && keyOfSend(nodeId, one.send) === key)
+  ).length;
+}
+
+/**
+ * Asserts that each received message matches an earlier send. Returns the number of pairs. `intact`
+ * has the same recordings without gaps.
+ */
+function checkOrder(turns: readonly IncidentTurn[], intact: readonly IncidentTurn[]): number {
   const sendings = [""];
   const firstSent = new Map<string, number>();
   const unpaired: [said: string, turn: number][] = [];
@@ -42,9 +52,7 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
       if (one.type === "begin" && !recordsSinceMs.has(nodeId)) recordsSinceMs.set(nodeId, atMs);
       else if (one.type === "end") recordsSinceMs.delete(nodeId);
       else if (one.type === "send") {
-        const { send } = one;
-        const entries = send.type === "entries";
-        const key = "message" in send ? keyOf(nodeId, send.to, { ...send.message, entries }) : "";
+        const key = keyOfSend(nodeId, one.send);
         sendings[one.number] = key;
         if (!firstSent.has(key)) firstSent.set(key, turn);
       } else if (one.type === "input" && one.input.type === "message") {
@@ -60,8 +68,15 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
     }
   }
   const early = unpaired.filter(([key, turn]) => (firstSent.get(key) ?? -1) > turn);
-  assert.deepEqual(early, []);
+  // A partition can delay a message for seconds, so its send may lie in an earlier gap.
+  const isSentInGap = (key: string): boolean => countSends(intact, key) > countSends(turns, key);
+  assert.deepEqual(early.filter(([key]) => !isSentInGap(key)), []);
   return taken.size;
+}
+
+function keyOfSend(from: number, send: { type: string; to: number; message?: object }): string {
+  const entries = send.type === "entries";
+  return send.message === undefined ? "" : keyOf(from, send.to, { ...send.message, entries });
 }
 
 function keyOf(from: number, to: number, message: object): string {
@@ -170,6 +185,8 @@ const KEPT_SEEDS = [
   321152,
   // A follower refuses snapshots.
   33015,
+  // A pre-vote response from a gap arrives 3.6 seconds later.
+  33767,
 ];
 
 describe("a simulated incident", () => {
@@ -178,6 +195,7 @@ describe("a simulated incident", () => {
       const faults = seed % 3 === 0 ? {} : { kinds: KINDS, nodeCount: seed % 3 === 1 ? 3 : 5 };
       const options = { seed, durationMs: 15_000, witness: seed % 5 === 0, ...faults };
       const recorded = await recordSeed(options, BLACK_BOX_BYTES_MIN);
+      let intactTurns: readonly IncidentTurn[] = [];
       for (const boxes of [recorded.boxes, withGaps(recorded.boxes)]) {
         const isIntact = boxes === recorded.boxes;
         if (!isIntact && boxes.every(({ pages }) => findSections(pages).sections.length === 0)) {
@@ -187,7 +205,8 @@ describe("a simulated incident", () => {
         const { findings, inputsCount } = await replayIncident(bytes);
         assert.deepEqual(findings, []);
         const turns = await turnsOf(bytes);
-        const pairsCount = checkOrder(turns);
+        if (isIntact) intactTurns = turns;
+        const pairsCount = checkOrder(turns, intactTurns);
         if (!isIntact) continue;
         assert.ok(inputsCount > 100 && (pairsCount > 20 || header.tracks.length === 1));
         checkEnd(turns, recorded);

@@ -1,4 +1,4 @@
-/** Tests that a node without credentials opens no port to the network, unless it is told to. */
+/** Tests that a node without credentials opens no port to the network unless it has `insecure`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Raft, RaftMonitor, RaftPort } from "../../../../mod.ts";
