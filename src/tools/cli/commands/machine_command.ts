@@ -9,6 +9,7 @@ import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
 import { toBase64 } from "../../../base/runtime/base64.ts";
+import { failureKindOf } from "../../../stores/typed/messages.ts";
 import { type CommandContext, type CommandInput, declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
@@ -38,8 +39,7 @@ function requireCustomMachine(response: Uint8Array): void {
 }
 
 /** A response in another format than the typed one is a success. */
-async function typedExitCode(response: Uint8Array): Promise<ExitCode> {
-  const { failureKindOf } = await import("../../../stores/typed/messages.ts");
+function typedExitCode(response: Uint8Array): ExitCode {
   const kind = failureKindOf(response);
   if (kind === null) return ExitCode.ok;
   return kind === "error" ? ExitCode.condition : ExitCode.usage;
@@ -99,7 +99,7 @@ export const propose = declareCommand({
       writeOptions(context, input.options.requestId),
     );
     requireCustomMachine(result);
-    const exit = await typedExitCode(result);
+    const exit = typedExitCode(result);
     return { document: { ...resultFields(result), index, term, duplicate }, text: result, exit };
   },
 });
@@ -130,7 +130,7 @@ export const query = declareCommand({
       index,
       ...(isStale ? { ageMs } : {}),
     };
-    const exit = await typedExitCode(result);
+    const exit = typedExitCode(result);
     return { document, text: result, exit };
   },
 });
