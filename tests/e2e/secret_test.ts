@@ -301,7 +301,7 @@ describe("a cluster with a secret", () => {
     /** Writes continuously during `change`. A failed write fails the test. */
     const whileWriting = async (tls: object, change: () => Promise<void>) => {
       const options = { endpoints: site.addresses, timeoutMs: WAIT_MAX_MS, ...tls };
-      const client = new RaftClient(await detectRuntime(), options);
+      const client = new RaftClient(options);
       const store = new KeyValueClient(client);
       let isChanging = true;
       const write = async () => {

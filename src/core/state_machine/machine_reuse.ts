@@ -29,7 +29,7 @@ const initialStates = new WeakMap<StateMachine, Uint8Array[] | null>();
  * Returns a snapshot of the state machine's initial state, for resetting it later. The first call
  * takes the snapshot. Returns null if it is too large or has failed.
  */
-export function initialStateOf(machine: StateMachine): readonly Uint8Array[] | null {
+function initialStateOf(machine: StateMachine): readonly Uint8Array[] | null {
   // `openFiles` sets the state of a persistent state machine, so it needs no reset.
   if (isPersistent(machine)) return null;
   const known = usages.get(machine)?.initialState;
