@@ -5,8 +5,8 @@
  */
 import type { Mutation } from "./mutation.ts";
 
-const OWNER = "src/core/driver/disk_space.ts";
-const PLAN = "src/core/driver/space_plan.ts";
+const OWNER = "src/core/driver/space/disk_space.ts";
+const PLAN = "src/core/driver/space/space_plan.ts";
 
 export const spaceMutations: readonly Mutation[] = [
   {

@@ -13,7 +13,7 @@ const SIZES: Record<string, string> = {
     "STATE_FREE_BYTES_MIN SPACE_RESERVE_BYTES SCRATCH_BYTES_MIN FAILED_SNAPSHOT_MARGIN_BYTES " +
     "READER_MARGIN_BYTES REBUILD_MARGIN_BYTES STATEMENT_FREE_BYTES_MIN LOG_GROWTH_BYTES_MAX " +
     "DATABASE_RESERVE_BYTES",
-  "leader/disk_space.ts": "SMALL_CHANGE_PAGES",
+  "leader/database_capacity.ts": "SMALL_CHANGE_PAGES",
   "transport/tcp_transport.ts": "ACK_BYTES",
   "leader/open_database.ts": "CHECKPOINT_BYTES BLOCKED_WAL_BYTES_MIN",
   "sqlite/child_limits.ts": "WAL_FILE_BYTES_MAX",

@@ -3,7 +3,7 @@ import { ByteSource } from "../../src/core/state_machine/byte_source.ts";
 import { streamChunkCopies } from "../../src/core/state_machine/machine_reuse.ts";
 import { createCallSender, deliverCall } from "../../src/server/sql/send_call.ts";
 import { SqlWithKeys } from "../../src/server/sql/sql_with_keys.ts";
-import { capacityOf, changePagesMax } from "../../src/stores/sql/leader/disk_space.ts";
+import { capacityOf, changePagesMax } from "../../src/stores/sql/leader/database_capacity.ts";
 import { emptyDatabase } from "../../src/stores/sql/pages/database_header.ts";
 import { decodeFailure } from "../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS, PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";

@@ -13,7 +13,7 @@ import {
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { Note } from "../../base/note_codes.ts";
 import { FollowerReads } from "./follower/follower_reads.ts";
-import { advisedSizeOf, capacityOf, changePagesMax } from "./leader/disk_space.ts";
+import { advisedSizeOf, capacityOf, changePagesMax } from "./leader/database_capacity.ts";
 import type { SizeLimits } from "./leader/service_parts.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { databaseBytes } from "./pages/database_header.ts";

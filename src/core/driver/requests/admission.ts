@@ -33,11 +33,11 @@ import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
-import { overdrawnError } from "../space_messages.ts";
+import { overdrawnError } from "../space/space_messages.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
-import type { SpaceAdmission } from "./space_admission.ts";
+import type { SpaceAdmission } from "../space/space_admission.ts";
 import { describeUpgradeWait } from "./upgrade_advice.ts";
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;

@@ -50,7 +50,7 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import { HIDDEN_LIMIT, type SpaceProbe } from "../space_probe.ts";
+import { HIDDEN_LIMIT, type SpaceProbe } from "../space/space_probe.ts";
 import { findDiskFullError } from "../../storage/storage_errors.ts";
 
 /** The delay after a failed snapshot doubles from `SPACE_RETRY_MS` up to this. */

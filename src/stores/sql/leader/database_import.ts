@@ -25,7 +25,7 @@ import { SLICE_PAGES, sliceFrom, splitIntoPages } from "../pages/page_slices.ts"
 import { WINDOW_PARTS_MAX } from "../protocol/part_window.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { ImportSpace, SPACE_RETRY_MS, SPACE_WAIT_MS } from "./import_space.ts";
+import { IMPORT_RETRY_MS, IMPORT_WAIT_MS, ImportSpace } from "./import_space.ts";
 import { OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 
@@ -171,8 +171,8 @@ export class DatabaseImport {
     const { host, host: { clock }, machine: { files } } = this.#parts;
     const [command, isLast] = [encoder.finish(header), header.pageCount > 0];
     // Before the import has used any space, a full log has another cause.
-    const endMs = clock.nowMs() + (files.state.stagedPages.size > 0 ? SPACE_WAIT_MS : 0);
-    for (;; await sleep(clock, SPACE_RETRY_MS)) {
+    const endMs = clock.nowMs() + (files.state.stagedPages.size > 0 ? IMPORT_WAIT_MS : 0);
+    for (;; await sleep(clock, IMPORT_RETRY_MS)) {
       try {
         if (!wasApplied(await files.bulkWrites.track(host.propose(command)))) return INTERRUPTED;
         if (isLast) this.#restartSqlite();

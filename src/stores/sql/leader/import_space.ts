@@ -9,7 +9,7 @@ import type { ServiceCaller } from "../../../core/state_machine/leader_service.t
 import { hasSchema } from "../pages/database_header.ts";
 import type { ImportChunk, SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { bytesTakenBy } from "./disk_space.ts";
+import { bytesTakenBy } from "./database_capacity.ts";
 import { DISK_FULL, importExceedsDisks, OVERDRAWN } from "./service_advice.ts";
 import { freeBytesOf, type ServiceParts } from "./service_parts.ts";
 
@@ -20,9 +20,9 @@ const CANNOT_GROW: SqlFailure = {
 };
 
 /** The log rejects entries while a snapshot frees space for it. */
-export const SPACE_RETRY_MS = 250;
+export const IMPORT_RETRY_MS = 250;
 /** A failed snapshot is repeated within a minute. */
-export const SPACE_WAIT_MS = 90_000;
+export const IMPORT_WAIT_MS = 90_000;
 
 /** Limits how many pages of an import may differ from those of the database. */
 interface Allowance {
@@ -60,8 +60,8 @@ export class ImportSpace {
   async awaitTruncation(): Promise<void> {
     const { files } = this.#parts.machine;
     const { clock } = files.context;
-    const endMs = clock.nowMs() + SPACE_WAIT_MS;
-    while (files.hasRunningSnapshot && clock.nowMs() < endMs) await sleep(clock, SPACE_RETRY_MS);
+    const endMs = clock.nowMs() + IMPORT_WAIT_MS;
+    while (files.hasRunningSnapshot && clock.nowMs() < endMs) await sleep(clock, IMPORT_RETRY_MS);
   }
 
   /** Call it before the first part of an import. */
@@ -110,7 +110,7 @@ export class ImportSpace {
 
   /** The checks run one at a time, so that the chunks are proposed in their order of arrival. */
   #waitForSpaceInTurn(chunk: ImportChunk, caller: ServiceCaller): Promise<SqlFailure | null> {
-    const endMs = this.#parts.host.clock.nowMs() + SPACE_WAIT_MS;
+    const endMs = this.#parts.host.clock.nowMs() + IMPORT_WAIT_MS;
     const check = this.#spaceChecks.then(() => this.#waitForSpace(chunk, caller, endMs));
     this.#spaceChecks = check.catch(() => {});
     return check;
@@ -125,7 +125,7 @@ export class ImportSpace {
     const { host, machine } = this.#parts;
     const { state, context: { clock } } = machine.files;
     const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
-    for (;; await sleep(clock, SPACE_RETRY_MS)) {
+    for (;; await sleep(clock, IMPORT_RETRY_MS)) {
       const freeBytes = await freeBytesOf(this.#parts);
       const failure = freeBytes < growthBytes ? CANNOT_GROW : null;
       // An import that outruns a snapshot fills the log, and the leader then resigns.

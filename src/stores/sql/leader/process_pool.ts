@@ -42,7 +42,7 @@ const PRIVATE_PROCESSES_MAX = 8;
 const PROCESS_BYTES = 48 * 1024 * 1024;
 /** After a read has run this long, a read that must run alone no longer holds up the others. */
 const LONG_READ_MS = 2_000;
-const LARGE_BODY_BYTES = 1024 * 1024;
+const GAUGED_BODY_BYTES = 1024 * 1024;
 /** The copies of a request in this process and in the one that runs it. */
 const BODY_COPIES = 8;
 
@@ -181,7 +181,7 @@ export class ProcessPool {
 
   /** Sending a request copies it, so near the memory limit a large one waits for an idle process. */
   hasMemoryToQueue({ tasks }: Worker, { body }: PipelineCall): boolean {
-    if (tasks.length === 0 || body.length < LARGE_BODY_BYTES) return true;
+    if (tasks.length === 0 || body.length < GAUGED_BODY_BYTES) return true;
     return this.#spareBytes >= PROCESS_BYTES + BODY_COPIES * body.length;
   }
 

@@ -10,7 +10,7 @@ import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
 import { BUS_ERROR } from "../protocol/sql_process.ts";
-import { diskBytesFor, type PageCounts } from "./disk_space.ts";
+import { diskBytesFor, type PageCounts } from "./database_capacity.ts";
 import type { Migration } from "./service_parts.ts";
 
 const ROLLED_BACK = "The request committed nothing, and its open transaction was rolled back.";

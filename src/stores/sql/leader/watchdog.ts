@@ -55,7 +55,7 @@ const LONG_WRITE_MS = 200;
 const WAL_SYNC_MS = 20_000;
 const PROCESS_IDLE_MS = 60_000;
 /** A write fails after this time if it still waits for the node to free disk space. */
-const SPACE_WAIT_MS = 10_000;
+const WRITE_WAIT_MS = 10_000;
 
 export class Watchdog {
   readonly #parts: ServiceParts;
@@ -144,7 +144,7 @@ export class Watchdog {
     this.#scheduler.rejectWaiting(({ caller, arrivedMs, state }) => {
       if (caller.signal?.aborted) return CALLER_GONE;
       const awaitsSpace = isFreeingSpace && state === "waiting_for_lock";
-      if (awaitsSpace && nowMs - arrivedMs >= SPACE_WAIT_MS) return AWAITS_SNAPSHOT;
+      if (awaitsSpace && nowMs - arrivedMs >= WRITE_WAIT_MS) return AWAITS_SNAPSHOT;
       return nowMs - arrivedMs < waitMs ? null : queueTimeout(waitMs, this.#scheduler.isMigrating);
     });
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NOTHING_APPLIED } from "../../../../src/core/driver/apply/apply_loop.ts";
-import { DiskSpace } from "../../../../src/core/driver/disk_space.ts";
+import { DiskSpace } from "../../../../src/core/driver/space/disk_space.ts";
 import type { DriverOptions, NodeSettings } from "../../../../src/core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
 import { SnapshotTaker } from "../../../../src/core/driver/snapshots/snapshot_taker.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { planSpace, type SpaceSizes } from "../../../src/core/driver/space_plan.ts";
+import { planSpace, type SpaceSizes } from "../../../../src/core/driver/space/space_plan.ts";
 
 const MIB = 2 ** 20;
 

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { putUint32 } from "../../base/bytes.ts";
-import { SPACE_PROBE_INTERVAL_MS, STATE_FREE_BYTES_MIN } from "../../base/limits.ts";
-import { pause } from "../../base/runtime/pause.ts";
-import { FileError, type Random } from "../../base/runtime/runtime.ts";
-import { probeNewFile } from "../storage/directory/write_probe.ts";
-import { isDiskFull } from "../storage/storage_errors.ts";
-import type { DriverOptions } from "./driver_options.ts";
-import type { Inbox } from "./inbox.ts";
+import { putUint32 } from "../../../base/bytes.ts";
+import { SPACE_PROBE_INTERVAL_MS, STATE_FREE_BYTES_MIN } from "../../../base/limits.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import { FileError, type Random } from "../../../base/runtime/runtime.ts";
+import { probeNewFile } from "../../storage/directory/write_probe.ts";
+import { isDiskFull } from "../../storage/storage_errors.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { Inbox } from "../inbox.ts";
 
 /** The explanation for a lack of space on a disk that reports enough free space. */
 export const HIDDEN_LIMIT = "the likely cause is a quota or a full thin pool";

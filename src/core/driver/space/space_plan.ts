@@ -18,7 +18,7 @@ import {
   FAILED_SNAPSHOT_MARGIN_BYTES,
   SPACE_RESERVE_BYTES,
   STATE_FREE_BYTES_MIN,
-} from "../../base/limits.ts";
+} from "../../../base/limits.ts";
 
 export interface SpaceSizes {
   /** The part of a running snapshot that is already written counts as free. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { SCRATCH_BYTES_MIN, SPACE_CHECK_BYTES, SPACE_RESERVE_BYTES } from "../../base/limits.ts";
-import { hasQuorum } from "../consensus/quorum.ts";
-import { ownFileBytes } from "../storage/directory/own_file_bytes.ts";
-import type { DriverOptions } from "./driver_options.ts";
-import type { DriverView } from "./inbox.ts";
-import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
+import { SCRATCH_BYTES_MIN, SPACE_CHECK_BYTES, SPACE_RESERVE_BYTES } from "../../../base/limits.ts";
+import type { Index } from "../../../base/types.ts";
+import { hasQuorum } from "../../consensus/quorum.ts";
+import { ownFileBytes } from "../../storage/directory/own_file_bytes.ts";
+import type { DriverOptions } from "../driver_options.ts";
+import type { DriverView } from "../inbox.ts";
 import { bytesAfterFailure, type SpaceSizes } from "./space_plan.ts";
 
 /** A node learns within this time after its start which entries of its log are committed. */
@@ -18,6 +18,19 @@ export type SpaceOptions = Pick<
   DriverOptions,
   "clock" | "consensus" | "directory" | "gate" | "log" | "snapshots" | "transport"
 >;
+
+/** snapshots/snapshot_taker.ts describes these members. */
+interface SnapshotTaker {
+  readonly running: { readonly bytes: number; readonly writtenBytes: number } | null;
+  readonly failure: { count: number; lacksSpace: boolean; writtenBytes: number } | null;
+  readonly hasNewEntries: boolean;
+  readonly hasShrunk: boolean;
+  readonly freeableLogBytes: number;
+  nextBytes(moreBytes?: number): number;
+  beginEarly(): void;
+  endDelay(): void;
+  truncateLogPrefix(index: Index): Promise<void>;
+}
 
 export interface SpaceMeterDriver extends DriverView {
   readonly snapshotTaker: SnapshotTaker;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { capacityOf, changePagesMax } from "../../../../src/stores/sql/leader/disk_space.ts";
+import { capacityOf, changePagesMax } from "../../../../src/stores/sql/leader/database_capacity.ts";
 import {
   changeExceedsDisks,
   importExceedsDisks,

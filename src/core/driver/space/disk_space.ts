@@ -14,13 +14,13 @@ import {
   SPACE_CHECK_BYTES,
   SPACE_RESERVE_BYTES,
   STATE_FREE_BYTES_MIN,
-} from "../../base/limits.ts";
-import type { Note } from "../../base/note_codes.ts";
-import type { TimerHandle } from "../../base/runtime/runtime.ts";
-import type { StateChunks } from "../storage/snapshots/snapshot_store.ts";
-import { findDiskFullError } from "../storage/storage_errors.ts";
-import type { Inbox } from "./inbox.ts";
-import type { LogWriter } from "./log_writer.ts";
+} from "../../../base/limits.ts";
+import type { Note } from "../../../base/note_codes.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { LogShortage } from "../../storage/log/log.ts";
+import type { StateChunks } from "../../storage/snapshots/snapshot_store.ts";
+import { findDiskFullError } from "../../storage/storage_errors.ts";
+import type { Inbox } from "../inbox.ts";
 import { describeMissingSpace } from "./space_messages.ts";
 import { SpaceMeter, type SpaceMeterDriver, type SpaceOptions } from "./space_meter.ts";
 import { planSpace, type SpacePlan, type SpaceSizes } from "./space_plan.ts";
@@ -47,7 +47,7 @@ const FIRST_PLAN: SpacePlan = {
 
 interface DiskSpaceDriver extends Inbox, SpaceMeterDriver {
   readonly applyLoop: { readonly appliableIndex: number; setPaused(isPaused: boolean): void };
-  readonly logWriter: Pick<LogWriter, "stateDiskShortage">;
+  readonly logWriter: { readonly stateDiskShortage: LogShortage | null };
   readonly spaceProbe: Pick<SpaceProbe, "failure">;
   readonly snapshotIntake: { readonly isReceiving: boolean; discardIfAbandoned(): Promise<void> };
   readonly snapshotFaults: { readonly readings: { readonly notReceived: boolean } };

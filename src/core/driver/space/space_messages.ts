@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { RefusedError } from "../../base/errors.ts";
-import type { Note } from "../../base/note_codes.ts";
-import { formatSize } from "../config/units.ts";
-import { SEE_STATUS_FIX } from "./driver_advice.ts";
+import { RefusedError } from "../../../base/errors.ts";
+import type { Note } from "../../../base/note_codes.ts";
+import { formatSize } from "../../config/units.ts";
+import { SEE_STATUS_FIX } from "../driver_advice.ts";
 
 const OTHER_FILES_FIX = "remove other files from the disk";
 
