@@ -130,6 +130,13 @@ const commands: readonly Mutation[] = [
     find: "this.#deduplication.cacheResult(bytes, context, result, digest, start);",
     replace: "",
   },
+  {
+    name: "chosen_id_forgotten",
+    fault: "a retry with a chosen id is applied again after the cache has evicted its result",
+    file: "src/core/state_machine/exactly_once/command_gate.ts",
+    find: "this.#chosenIds.add(bytes, start, { index, digest, logTimeMs });",
+    replace: "void [index, logTimeMs];",
+  },
 ];
 
 const snapshots: readonly Mutation[] = [

@@ -282,8 +282,8 @@ export class RevisionCompactedError extends RaftError {
 }
 
 /**
- * Thrown on a retry if the command was already applied, but its result was too large for the
- * deduplication cache. Do not send the command again.
+ * Thrown on a retry if the command was already applied, but its result is too large for the
+ * deduplication cache or has left it. Do not send the command again.
  */
 export class AnswerForgottenError extends RaftError {
   /** The class name, stable under minification. */

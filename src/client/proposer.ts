@@ -35,7 +35,7 @@ export interface ProposeOptions extends RequestOptions {
   /**
    * Your own id for the command: 1 to 128 bytes of text, such as a UUID. If any process sends the
    * same command with this key again, it receives the first result. The cluster remembers a key for
-   * up to 15 minutes. A `Session` rejects this option.
+   * 15 minutes, and for at least 2 minutes at any load. A `Session` rejects this option.
    *
    * Another process may have sent the key before, so a timeout has `applied: "unknown"`. A different
    * command with the same key fails with a `RefusedError` and the reason code `request_id_reused`.

@@ -212,6 +212,12 @@ export class SnapshotFrameWriter {
     for (let i = 0; i < text.length; i += 1) this.#putByte(text.charCodeAt(i));
   }
 
+  /** Ends the current frame, and appends a frame with an empty body, which occurs nowhere else. */
+  putSeparator(): void {
+    if (this.#end > SNAPSHOT_FRAME_HEADER_BYTES) this.#sealFrame(false);
+    this.#sealFrame(false);
+  }
+
   finish(): void {
     this.#sealFrame(true);
   }

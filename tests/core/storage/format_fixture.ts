@@ -116,6 +116,8 @@ function describeState(gate: CommandGate): unknown {
     leases: leases.leases,
     sessions: gate.sessionCount,
     answers: gate.resultCount,
+    // Formats before 14 have no such table.
+    chosenIds: gate.chosenIdCount || undefined,
     quotaBytes: quota.type === "quota" ? quota.quotaBytes : undefined,
     rules: rules?.map(({ name, may, prefix }) => `${name} may ${may} ${text.decode(prefix)}`),
   };

@@ -12,7 +12,7 @@
  * applied twice.
  *
  * A *user-chosen id* is a request id with timestamp 0 and 10 bytes of the SHA-256 of the user's
- * text. It is only recognized within the deduplication window.
+ * text. It is only recognized while the cluster remembers it (see chosen_ids.ts).
  *
  * A request id is printed as "raft-" followed by 32 hexadecimal digits. Any other text is a
  * user-chosen id. The prefix prevents a checksum from being mistaken for a timestamp.

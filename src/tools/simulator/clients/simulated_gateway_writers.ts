@@ -11,13 +11,17 @@ import { NetworkError } from "../../../base/runtime/runtime.ts";
 import { fromByteString, toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { Applied } from "../../../base/errors.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { API_PORT, ETCD_PORT } from "../cluster/simulated_cluster.ts";
+import { API_PORT, ETCD_PORT, SMALL_CHOSEN_ID_LIMITS } from "../cluster/simulated_cluster.ts";
 import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
 /** Longer than the timeouts of both gateways. */
 const RESPONSE_TIMEOUT_MS = 8_000;
 const RETRIES_MAX = 2;
+/** Every such write over HTTP has a key of the client's choice, and is sent twice. */
+const CHOSEN_KEY_EVERY = 3;
+/** The cluster must recognize a key for this long. The margin covers the drift of clocks. */
+const REPEAT_WITHIN_MS = SMALL_CHOSEN_ID_LIMITS.keptMsMin / 2;
 const COUNTS_ALLOWED = { no: [0], yes: [1], unknown: [0, 1] };
 
 interface Response {
@@ -56,8 +60,12 @@ export class SimulatedGatewayWriter extends MixedClient {
     while (!this.stopping) {
       const isEtcd = worker.prng.chance(0.5);
       const value = `${isEtcd ? "etcd" : "http"} ${this.calledCount += 1}`;
-      const outcome = await (isEtcd ? this.#putEtcd(value) : this.#putHttp(value));
-      this.#writeOutcomes.set(value, outcome);
+      const outcome = isEtcd
+        ? await this.#putEtcd(value)
+        : this.calledCount % CHOSEN_KEY_EVERY === 0
+        ? await this.#putTwice(value)
+        : await this.#putHttp(value);
+      if (outcome !== null) this.#writeOutcomes.set(value, outcome);
       if (outcome === "yes") this.answeredCount += 1;
       await pauseRandomly(worker, this.options.pauseMs);
     }
@@ -77,6 +85,23 @@ export class SimulatedGatewayWriter extends MixedClient {
       key ??= response?.json.idempotencyKey;
       if (applied !== "unknown" || key === undefined || left === 0) return applied;
     }
+  }
+
+  /**
+   * Repeats a write with a chosen key, after other writes may have evicted its result. Returns null
+   * if an attempt may have reached the log after the cluster was allowed to forget the key.
+   */
+  async #putTwice(value: string): Promise<Applied | null> {
+    const { worker } = this;
+    const { clock } = worker.runtime;
+    const head = `PUT /v1/kv/${worker.name} HTTP/1.1\r\nIdempotency-Key: ${worker.name} ${value}`;
+    const startMs = clock.nowMs();
+    const first = await this.#sendHttpRequest(API_PORT, { head, body: value });
+    if (!first?.isOk) return null;
+    await pauseRandomly(worker, REPEAT_WITHIN_MS / 2);
+    const second = await this.#sendHttpRequest(API_PORT, { head, body: value });
+    const hasEnded = second?.isOk || second?.json.applied === "yes";
+    return hasEnded && clock.nowMs() - startMs < REPEAT_WITHIN_MS ? "yes" : null;
   }
 
   async #putEtcd(value: string): Promise<Applied> {

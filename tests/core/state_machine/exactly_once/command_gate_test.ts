@@ -97,7 +97,6 @@ describe("command_gate", () => {
     assert.deepEqual(gate.applyEntry(payload(idOf(1), 1), at(2)), {
       type: "answerForgotten",
       index: 1,
-      term: 3,
     });
   });
 
