@@ -243,15 +243,15 @@ export class SnapshotTaker {
   }
 
   /**
-   * Returns an upper bound on the size of a snapshot after `moreBytes` of further entries. It assumes
-   * that every applied byte has added state. A database reports its exact size.
+   * Returns an upper bound on the size of a snapshot that would start now. It assumes that every
+   * applied byte has added state. A database reports its exact size.
    */
-  nextBytes(moreBytes = 0): number {
+  nextBytes(): number {
     const { store: { database }, snapshotBytes } = this.#options.gate;
     if (database !== null && snapshotBytes !== null) return snapshotBytes;
     const { appliedBytes, stateBytes } = this.#lastBaseline;
     const bytes = stateBytes + this.#appliedPosition.appliedBytes - appliedBytes;
-    return Math.min(bytes, snapshotBytes ?? Infinity) + moreBytes;
+    return Math.min(bytes, snapshotBytes ?? Infinity);
   }
 
   /** Starts a snapshot that is not due yet, if one can start now. */

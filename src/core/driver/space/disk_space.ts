@@ -8,13 +8,7 @@
  *
  * @module
  */
-import {
-  LOG_GROWTH_BYTES_MAX,
-  READER_MARGIN_BYTES,
-  SPACE_CHECK_BYTES,
-  SPACE_RESERVE_BYTES,
-  STATE_FREE_BYTES_MIN,
-} from "../../../base/limits.ts";
+import { SPACE_CHECK_BYTES, STATE_FREE_BYTES_MIN } from "../../../base/limits.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { LogShortage } from "../../storage/log/log.ts";
@@ -23,27 +17,25 @@ import { findDiskFullError } from "../../storage/storage_errors.ts";
 import type { Inbox } from "../inbox.ts";
 import { describeMissingSpace } from "./space_messages.ts";
 import { SpaceMeter, type SpaceMeterDriver, type SpaceOptions } from "./space_meter.ts";
-import { planSpace, type SpacePlan, type SpaceSizes } from "./space_plan.ts";
+import {
+  firstPlan,
+  fitsBesideReader,
+  freeBytesAfterSnapshot,
+  isGrowthRisky,
+  isSpaceLow,
+  planSpace,
+  reserveBytes,
+  snapshotNeedsScratch,
+  type SpacePlan,
+  type SpaceSizes,
+} from "./space_plan.ts";
 import type { SpaceProbe } from "./space_probe.ts";
 
 /** No entry starts a check on a full disk, in a paused import, or after a flush. */
 const RECHECK_MS = 500;
 
-/** A disk with less free space counts as full anyway, so this reserve cannot prevent a deletion. */
-const SAVE_RESERVE_BYTES_MAX = STATE_FREE_BYTES_MIN / 2;
-
 /** After this many failed snapshots in a row, writes no longer wait for the next attempt. */
 const AWAITED_FAILURES_MAX = 2;
-
-const FIRST_PLAN: SpacePlan = {
-  availableBytes: Infinity,
-  headroomBytes: 0,
-  marginBytes: SPACE_RESERVE_BYTES,
-  waivedReserveBytes: null,
-  needsSnapshot: false,
-  releasesScratch: false,
-  isOverdrawn: false,
-};
 
 interface DiskSpaceDriver extends Inbox, SpaceMeterDriver {
   readonly applyLoop: { readonly appliableIndex: number; setPaused(isPaused: boolean): void };
@@ -58,12 +50,7 @@ export class DiskSpace {
   readonly meter: SpaceMeter;
   readonly #options: SpaceOptions;
   readonly #driver: DiskSpaceDriver;
-  #plan = FIRST_PLAN;
-  #isLow = false;
-  /** The space that the log leaves for scratch to grow into. */
-  #scratchMarginBytes: number;
-  /** The space that the log leaves because the entries that wait to be applied may add state. */
-  #backlogBytes = 0;
+  #plan: SpacePlan;
   /** The last value that the log has received, or -1 before the first. */
   #reserveBytes = -1;
   /** The applied bytes and the size of the state at which the last checks became due. */
@@ -84,7 +71,7 @@ export class DiskSpace {
     this.#options = options;
     this.#driver = driver;
     this.meter = new SpaceMeter(options, driver);
-    this.#scratchMarginBytes = options.gate.store.database === null ? 0 : SPACE_RESERVE_BYTES;
+    this.#plan = firstPlan(options.gate.store.database !== null);
   }
 
   get isOverdrawn(): boolean {
@@ -102,7 +89,7 @@ export class DiskSpace {
 
   /** True if space is low, but a shortage would probably end soon without an operator. */
   get isShortageBrief(): boolean {
-    const isLow = this.#isLow || this.#isBlocked;
+    const isLow = this.#plan.isLow || this.#isBlocked;
     if (!isLow || this.#driver.spaceProbe.failure !== null) return false;
     return this.#awaitsSnapshot || this.#plan.availableBytes >= STATE_FREE_BYTES_MIN;
   }
@@ -148,11 +135,9 @@ export class DiskSpace {
 
   /** Frees space if that lets the node receive a snapshot of this size, which it has just refused. */
   async makeRoomToReceive(bytes: number): Promise<void> {
-    const { log, snapshots: { latest } } = this.#options;
-    const { freeBytes, scratchBytes } = await this.meter.measure();
-    const growthBytes = this.#driver.snapshotTaker.nextBytes() - (latest?.totalBytes ?? 0);
-    const freeableBytes = scratchBytes + (log.usage?.bytes ?? 0) - growthBytes;
-    this.#refusedBytes = freeBytes < bytes && bytes <= freeBytes + freeableBytes ? bytes : 0;
+    const sizes = await this.meter.measure();
+    const wouldHelp = sizes.freeBytes < bytes && bytes <= freeBytesAfterSnapshot(sizes);
+    this.#refusedBytes = wouldHelp ? bytes : 0;
     await this.check();
   }
 
@@ -170,7 +155,7 @@ export class DiskSpace {
     const isCurrent = (snapshots.latest?.meta.lastIncludedIndex ?? 0) >= this.#driver.appliedIndex;
     if (isCurrent || !snapshots.readers?.isAdvancing) return false;
     const freeBytes = await snapshots.freeBytes() ?? Infinity;
-    return freeBytes < 2 * this.#driver.snapshotTaker.nextBytes() + READER_MARGIN_BYTES;
+    return !fitsBesideReader(this.meter.stateSizes, freeBytes);
   }
 
   /** Counts the written bytes of a snapshot, so that the log leaves space only for the rest. */
@@ -188,13 +173,7 @@ export class DiskSpace {
 
   /** Passes the current reserve to the log. A log that lacks space retries if it has changed. */
   updateReserve(): void {
-    // Even a waived reserve leaves the space for a save, which can be larger than the last one.
-    const recordBytes = this.#options.gate.store.database?.recordBytes ?? 0;
-    const saveBytes = Math.min(2 * recordBytes, SAVE_RESERVE_BYTES_MAX);
-    const wantedBytes = Math.max(
-      this.#plan.waivedReserveBytes ?? this.#usualReserveBytes,
-      saveBytes,
-    );
+    const wantedBytes = reserveBytes(this.#plan, this.meter.stateSizes);
     const bytes = Math.max(0, wantedBytes - this.meter.replacedBytes);
     if (bytes === this.#reserveBytes || this.#isStopped) return;
     this.#options.log.keepFree?.(this.#reserveBytes = bytes);
@@ -216,7 +195,7 @@ export class DiskSpace {
   }
 
   get #mayNeedScratch(): boolean {
-    return this.#isLow && this.#options.gate.store.database !== null;
+    return this.#plan.isLow && this.#options.gate.store.database !== null;
   }
 
   get #incomingBytes(): number {
@@ -228,24 +207,6 @@ export class DiskSpace {
   get #isBlocked(): boolean {
     return this.#options.log.shortage?.isDisk === true ||
       this.#driver.logWriter.stateDiskShortage !== null || this.#incomingBytes > 0;
-  }
-
-  /** While a change shrinks the database, the next snapshot counts at the new size. */
-  get #usualReserveBytes(): number {
-    const taker = this.#driver.snapshotTaker;
-    const marginBytes = this.#scratchMarginBytes + this.#backlogBytes;
-    if (taker.running !== null) {
-      const leftBytes = Math.max(0, taker.running.bytes - taker.running.writtenBytes);
-      return leftBytes + this.#followingSnapshotGrowth + marginBytes;
-    }
-    return this.#options.gate.store.database?.shrinkTargetBytes ??
-      taker.nextBytes(this.#plan.marginBytes) + marginBytes;
-  }
-
-  /** The following snapshot needs this much more than the deletion of the stored one frees. */
-  get #followingSnapshotGrowth(): number {
-    const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
-    return Math.max(0, this.#driver.snapshotTaker.nextBytes(this.#plan.marginBytes) - latestBytes);
   }
 
   /**
@@ -263,8 +224,7 @@ export class DiskSpace {
     this.#stateBytesAtCheck = bytes;
     if (grownBytes < 0) return false;
     this.#changeBytes ??= 0;
-    const mayBeUnsafe = this.#plan.headroomBytes - 2 * grownBytes < 2 * SPACE_RESERVE_BYTES;
-    if (!isLeader && mayBeUnsafe) this.#setApplyPaused(true);
+    if (!isLeader && isGrowthRisky(this.#plan, grownBytes)) this.#setApplyPaused(true);
     return true;
   }
 
@@ -289,7 +249,7 @@ export class DiskSpace {
   async #updatePlan(): Promise<void> {
     const driver = this.#driver;
     if (this.#isStopped) return;
-    if (this.#isLow) await driver.snapshotIntake.discardIfAbandoned();
+    if (this.#plan.isLow) await driver.snapshotIntake.discardIfAbandoned();
     const sizes = {
       ...await this.meter.measure(),
       changeBytes: this.#changeBytes,
@@ -302,8 +262,8 @@ export class DiskSpace {
     if (!driver.isRestoring) this.#carryOut(planSpace(sizes), sizes);
     // A leader delays writes before they enter the log, and must apply its log to serve reads.
     if (!this.#awaitsSnapshot || driver.isLeader) this.#setApplyPaused(false);
-    if (wasFreeingSpace || this.#isLow) driver.wake();
-    if (this.#isLow || driver.isRestoring || driver.snapshotTaker.failure !== null) {
+    if (wasFreeingSpace || this.#plan.isLow) driver.wake();
+    if (this.#plan.isLow || driver.isRestoring || driver.snapshotTaker.failure !== null) {
       this.#recheckTimer ??= this.#options.clock.setTimer(() => {
         this.#recheckTimer = null;
         void this.check();
@@ -331,58 +291,31 @@ export class DiskSpace {
     if (log.firstIndex > firstIndex) this.retryAllocation();
   }
 
-  /** True if the log may soon use up the space that the next snapshot needs. */
   #isSpaceLow(freeBytes: number): boolean {
-    const snapshotBytes = this.#driver.snapshotTaker.nextBytes();
-    const logGrowthBytes = SPACE_RESERVE_BYTES + Math.min(snapshotBytes, LOG_GROWTH_BYTES_MAX);
-    return this.#isBlocked ||
-      freeBytes < snapshotBytes + this.#followingSnapshotGrowth + logGrowthBytes;
+    return this.#isBlocked || isSpaceLow(this.meter.stateSizes, freeBytes, this.#plan.marginBytes);
   }
 
   #carryOut(plan: SpacePlan, sizes: SpaceSizes): void {
-    const { gate: { store } } = this.#options;
     const { snapshotTaker: taker, snapshotIntake: { isReceiving } } = this.#driver;
     // The delay after a failure is for an unchanged situation.
     if (this.#plan.headroomBytes < 0 && plan.headroomBytes >= 0) taker.endDelay();
     // The leader's snapshot uses the space of the node's own, and replaces it.
     this.#plan = isReceiving ? { ...plan, isOverdrawn: false } : plan;
     const lacksSpace = plan.headroomBytes < 0 && !isReceiving;
-    const hasDatabase = store.database !== null;
     this.notes = lacksSpace
-      ? [{ code: "disk_low", message: describeMissingSpace({ ...sizes, ...plan, hasDatabase }) }]
+      ? [{ code: "disk_low", message: describeMissingSpace({ ...sizes, ...plan }) }]
       : [];
-    this.#isLow = plan.needsSnapshot || this.#isSpaceLow(sizes.freeBytes);
     // When the space returns, it may suffice for the snapshot, but not for a write before it.
     if (plan.headroomBytes < 0) this.#changeBytes = 0;
     else if (!plan.needsSnapshot && !this.#isCheckDue) this.#changeBytes = null;
-    if (hasDatabase) {
-      // Without this margin, the log would take the freed scratch, which the next change needs again.
-      const keptScratchBytes = plan.releasesScratch ? 0 : sizes.scratchBytes;
-      this.#scratchMarginBytes = Math.max(0, plan.marginBytes - keptScratchBytes);
-    }
-    this.#backlogBytes = this.meter.backlogBytes;
     this.updateReserve();
     if (plan.releasesScratch) void this.#releaseScratch();
-    if (this.#isLow && this.#shouldBeginSnapshot(plan, sizes)) taker.beginEarly();
-  }
-
-  #shouldBeginSnapshot(plan: SpacePlan, sizes: SpaceSizes): boolean {
-    const { freeBytes, snapshot, shrinkTargetBytes } = sizes;
-    const taker = this.#driver.snapshotTaker;
-    if (taker.hasShrunk) return true;
-    // Without an estimate, only another attempt shows whether a deletion has helped.
-    if (taker.failure?.lacksSpace && this.#options.gate.snapshotBytes === null) return true;
-    if (plan.needsSnapshot) return freeBytes >= snapshot.bytesMin;
-    if (shrinkTargetBytes !== null || freeBytes < taker.nextBytes()) return false;
-    const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
-    return taker.freeableLogBytes >= Math.max(SPACE_CHECK_BYTES, latestBytes / 4);
+    if (plan.beginsSnapshot) taker.beginEarly();
   }
 
   /** Returns false if the next snapshot fits anyway, or would not fit even without scratch. */
   async #releaseScratchForSnapshot(): Promise<boolean> {
-    const { freeBytes, scratchBytes, snapshot: { bytesMin } } = await this.meter.measure();
-    const needsScratch = freeBytes < bytesMin + SPACE_CHECK_BYTES;
-    if (!needsScratch || freeBytes + scratchBytes < bytesMin) return false;
+    if (!snapshotNeedsScratch(await this.meter.measure())) return false;
     await this.#releaseScratch();
     return true;
   }

@@ -9,7 +9,7 @@ import { hasQuorum } from "../../consensus/quorum.ts";
 import { ownFileBytes } from "../../storage/directory/own_file_bytes.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
-import { bytesAfterFailure, type SpaceSizes } from "./space_plan.ts";
+import { bytesAfterFailure, type SpaceSizes, type StateSizes } from "./space_plan.ts";
 
 /** A node learns within this time after its start which entries of its log are committed. */
 const START_MS = 5_000;
@@ -26,7 +26,7 @@ interface SnapshotTaker {
   readonly hasNewEntries: boolean;
   readonly hasShrunk: boolean;
   readonly freeableLogBytes: number;
-  nextBytes(moreBytes?: number): number;
+  nextBytes(): number;
   beginEarly(): void;
   endDelay(): void;
   truncateLogPrefix(index: Index): Promise<void>;
@@ -56,8 +56,22 @@ export class SpaceMeter {
     return this.#options.snapshots.readers?.replacedBytes ?? 0;
   }
 
+  get stateSizes(): StateSizes {
+    const { gate: { store: { database } }, snapshots: { latest } } = this.#options;
+    const taker = this.#driver.snapshotTaker;
+    const { running } = taker;
+    return {
+      hasDatabase: database !== null,
+      nextSnapshotBytes: taker.nextBytes(),
+      storedSnapshotBytes: latest?.totalBytes ?? 0,
+      unwrittenBytes: running && Math.max(0, running.bytes - running.writtenBytes),
+      shrinkTargetBytes: database?.shrinkTargetBytes ?? null,
+      saveBytes: database?.recordBytes ?? 0,
+    };
+  }
+
   /** The size of the committed log files of which the node has not applied any entry yet. */
-  get backlogBytes(): number {
+  get #backlogBytes(): number {
     const { log } = this.#options;
     if (log.bytesAfter === undefined) return 0;
     const { appliedIndex, applyLoop: { appliableIndex } } = this.#driver;
@@ -76,7 +90,8 @@ export class SpaceMeter {
   }
 
   async measure(): Promise<MeasuredSizes> {
-    const { gate: { store }, log } = this.#options;
+    const { gate, log } = this.#options;
+    const { store } = gate;
     const taker = this.#driver.snapshotTaker;
     const scratchBytes = await store.database?.scratchBytes?.() ?? 0;
     const logFreeBytes = await this.#logFreeBytes();
@@ -86,17 +101,21 @@ export class SpaceMeter {
     // The log can take the space of a snapshot only if both are on one disk.
     const sharesDisk = Math.abs(logFreeBytes - freeBytes) < SPACE_RESERVE_BYTES;
     const otherBytes = fits || !sharesDisk ? Infinity : await this.#otherBytes(freeBytes);
+    // Without an estimate, only another attempt shows whether a deletion has helped.
+    const needsAttempt = taker.failure?.lacksSpace === true && gate.snapshotBytes === null;
     return {
+      ...this.stateSizes,
       freeBytes: freeBytes + writtenBytes,
       logFreeBytes: logFreeBytes + writtenBytes,
       // A small rest may be impossible to free, and the node must not wait for it.
       scratchBytes: scratchBytes < SCRATCH_BYTES_MIN ? Math.min(0, scratchBytes) : scratchBytes,
       otherBytes,
       logBytes: log.usage?.bytes ?? 0,
+      freeableLogBytes: taker.freeableLogBytes,
+      backlogBytes: this.#backlogBytes,
       snapshot: this.#snapshotSize,
-      shrinkTargetBytes: store.database?.shrinkTargetBytes ?? null,
       leaderStagedBytes: store.database?.isReplicatingWal ? store.database.stagedBytes ?? 0 : 0,
-      isSnapshotRunning: taker.running !== null,
+      mayHaveShrunk: taker.hasShrunk || needsAttempt,
       canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,
       isApplying: this.#isApplying,
       wouldRestrictWrites: !fits && store.addsData !== null && !this.#hasQuorumElsewhere,

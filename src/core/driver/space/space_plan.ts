@@ -1,6 +1,6 @@
 /**
  * The rules that divide a disk between the log and the next snapshot, as a pure function of the
- * current sizes. disk_space.ts measures those sizes, and carries out the plan.
+ * current sizes. space_meter.ts measures those sizes, and disk_space.ts carries out the plan.
  *
  * The invariant: unless other files take the space or the state outgrows its disk, the next snapshot
  * fits into the available space. A shrink of the database may break it until the next snapshot. The
@@ -14,13 +14,34 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import {
   FAILED_SNAPSHOT_MARGIN_BYTES,
+  LOG_GROWTH_BYTES_MAX,
+  READER_MARGIN_BYTES,
+  SPACE_CHECK_BYTES,
   SPACE_RESERVE_BYTES,
   STATE_FREE_BYTES_MIN,
 } from "../../../base/limits.ts";
 
-export interface SpaceSizes {
+/** A disk with less free space counts as full anyway, so this reserve cannot prevent a deletion. */
+const SAVE_RESERVE_BYTES_MAX = STATE_FREE_BYTES_MIN / 2;
+
+/** The sizes that a node knows without measuring its disk. */
+export interface StateSizes {
+  readonly hasDatabase: boolean;
+  /** An upper bound on a snapshot that would start now. It is exact for a database. */
+  readonly nextSnapshotBytes: number;
+  readonly storedSnapshotBytes: number;
+  /** What the running snapshot must still write, or null if none is running. */
+  readonly unwrittenBytes: number | null;
+  /** The size to which an incomplete change will shrink the database, or null. */
+  readonly shrinkTargetBytes: number | null;
+  /** The space that the last save of the database has needed. */
+  readonly saveBytes: number;
+}
+
+export interface SpaceSizes extends StateSizes {
   /** The part of a running snapshot that is already written counts as free. */
   readonly freeBytes: number;
   /** Differs from `freeBytes` only if the log and the snapshots are on different disks. */
@@ -30,10 +51,12 @@ export interface SpaceSizes {
   /** The size of other programs' files. Infinity if it is unknown. */
   readonly otherBytes: number;
   readonly logBytes: number;
+  /** The applied entries that a snapshot would make unnecessary. */
+  readonly freeableLogBytes: number;
+  /** The committed entries that wait to be applied. They may add as much state. */
+  readonly backlogBytes: number;
   /** The running or next snapshot. Only a database knows its exact size, so both bounds are given. */
   readonly snapshot: { readonly bytesMin: number; readonly bytesMax: number };
-  /** The size to which an incomplete change will shrink the database, or null. */
-  readonly shrinkTargetBytes: number | null;
   /** The pages of the leader's incomplete change. It would fail if the node freed the WAL. */
   readonly leaderStagedBytes: number;
   /** The space that the database's next change will take. Null unless such a change is expected. */
@@ -42,7 +65,8 @@ export interface SpaceSizes {
   readonly incomingBytes: number;
   /** True if the node has no space for more entries, or for the leader's snapshot. */
   readonly isBlocked: boolean;
-  readonly isSnapshotRunning: boolean;
+  /** True if the state may have shrunk so much that only a new snapshot shows its size. */
+  readonly mayHaveShrunk: boolean;
   /** True if a snapshot is running, or if a new one would free space. */
   readonly canCompact: boolean;
   /** True if committed entries wait to be applied. A later snapshot can then free them. */
@@ -57,13 +81,35 @@ export interface SpacePlan {
   readonly headroomBytes: number;
   /** What the usual reserve has beside the snapshot, for scratch or for the growth of the state. */
   readonly marginBytes: number;
+  /** What the usual reserve has beside the snapshot, for scratch and for unapplied entries. */
+  readonly growthReserveBytes: number;
   /** If the usual reserve is waived, the log leaves this much instead. Otherwise null. */
   readonly waivedReserveBytes: number | null;
   /** True if the node needs a snapshot before it takes more writes, and that snapshot fits. */
   readonly needsSnapshot: boolean;
+  /** True if the log may soon use up the space that the next snapshot needs. */
+  readonly isLow: boolean;
+  /** True if the node must start a snapshot now, unless one is running. */
+  readonly beginsSnapshot: boolean;
   /** True if the node must free scratch now. */
   readonly releasesScratch: boolean;
   readonly isOverdrawn: boolean;
+}
+
+/** Returns the plan that applies until the node has measured its disk. */
+export function firstPlan(hasDatabase: boolean): SpacePlan {
+  return {
+    availableBytes: Infinity,
+    headroomBytes: 0,
+    marginBytes: SPACE_RESERVE_BYTES,
+    growthReserveBytes: hasDatabase ? SPACE_RESERVE_BYTES : 0,
+    waivedReserveBytes: null,
+    needsSnapshot: false,
+    isLow: false,
+    beginsSnapshot: false,
+    releasesScratch: false,
+    isOverdrawn: false,
+  };
 }
 
 /** Returns what a node with these sizes must do. */
@@ -74,7 +120,7 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
   const fits = headroomBytes >= 0;
   const finishesChange = shouldFinishChange(sizes, headroomBytes);
   const canCompact = sizes.canCompact && !finishesChange;
-  const wouldRunOut = sizes.isSnapshotRunning &&
+  const wouldRunOut = sizes.unwrittenBytes !== null &&
     freeBytes < snapshot.bytesMin + STATE_FREE_BYTES_MIN;
   const isUrgent = isBlocked || wouldRunOut || isChangeUnsafe(sizes, headroomBytes);
   const needsSnapshot = fits && canCompact && isUrgent;
@@ -91,15 +137,67 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
   const keepsReserve = fits && fitsBesideLog && canWaitingHelp;
   // On a very small disk, even the shortest log leaves no space for the margin.
   const fitsMargin = headroomBytes + sizes.logBytes >= 2 * SPACE_RESERVE_BYTES;
-  return {
+  const marginBytes = fitsMargin ? SPACE_RESERVE_BYTES : 0;
+  // Without this margin, the log would take the freed scratch, which the next change needs again.
+  const keptScratchBytes = releasesScratch ? 0 : scratchBytes;
+  const scratchMarginBytes = sizes.hasDatabase ? Math.max(0, marginBytes - keptScratchBytes) : 0;
+  const isLow = needsSnapshot || isBlocked || isSpaceLow(sizes, freeBytes, marginBytes);
+  const plan = {
     availableBytes,
     headroomBytes,
-    marginBytes: fitsMargin ? SPACE_RESERVE_BYTES : 0,
+    marginBytes,
+    growthReserveBytes: scratchMarginBytes + sizes.backlogBytes,
     waivedReserveBytes: keepsReserve ? null : fits ? 0 : reserveBesideOtherFiles(sizes),
     needsSnapshot,
+    isLow,
+    beginsSnapshot: isLow && shouldBeginSnapshot(sizes, needsSnapshot),
     releasesScratch,
     isOverdrawn: !fits && isOverdrawn(sizes, availableBytes),
   };
+  assertConsistent(plan, sizes);
+  return plan;
+}
+
+/** Returns the free space that the log must leave. It changes between two plans. */
+export function reserveBytes(plan: SpacePlan, state: StateSizes): number {
+  // Even a waived reserve leaves the space for a save, which can be larger than the last one.
+  const saveBytes = Math.min(2 * state.saveBytes, SAVE_RESERVE_BYTES_MAX);
+  return Math.max(plan.waivedReserveBytes ?? usualReserveBytes(plan, state), saveBytes);
+}
+
+/** True if the log may soon use up the space that the next snapshot needs. */
+export function isSpaceLow(state: StateSizes, freeBytes: number, marginBytes: number): boolean {
+  const { nextSnapshotBytes } = state;
+  const logGrowthBytes = SPACE_RESERVE_BYTES + Math.min(nextSnapshotBytes, LOG_GROWTH_BYTES_MAX);
+  return freeBytes < nextSnapshotBytes + snapshotGrowth(state, marginBytes) + logGrowthBytes;
+}
+
+/** True if a database that has grown by this much since the plan may soon be too large. */
+export function isGrowthRisky({ headroomBytes }: SpacePlan, grownBytes: number): boolean {
+  return headroomBytes - 2 * grownBytes < 2 * SPACE_RESERVE_BYTES;
+}
+
+/** True if two more snapshots fit, although a reader keeps the stored one open. */
+export function fitsBesideReader({ nextSnapshotBytes }: StateSizes, freeBytes: number): boolean {
+  return freeBytes >= 2 * nextSnapshotBytes + READER_MARGIN_BYTES;
+}
+
+/** True if the next snapshot barely fits or does not fit, but would after the release of scratch. */
+export function snapshotNeedsScratch(
+  { freeBytes, scratchBytes, snapshot: { bytesMin } }: Pick<
+    SpaceSizes,
+    "freeBytes" | "scratchBytes" | "snapshot"
+  >,
+): boolean {
+  return freeBytes < bytesMin + SPACE_CHECK_BYTES && freeBytes + scratchBytes >= bytesMin;
+}
+
+/** Returns the free space after the node has freed scratch and replaced its log by a snapshot. */
+export function freeBytesAfterSnapshot(
+  sizes: StateSizes & Pick<SpaceSizes, "freeBytes" | "scratchBytes" | "logBytes">,
+): number {
+  const growthBytes = sizes.nextSnapshotBytes - sizes.storedSnapshotBytes;
+  return sizes.freeBytes + sizes.scratchBytes + sizes.logBytes - growthBytes;
 }
 
 /**
@@ -109,6 +207,53 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
 export function bytesAfterFailure(writtenBytes: number, estimate: SpaceSizes["snapshot"]): number {
   const { bytesMin, bytesMax } = estimate;
   return Math.min(Math.max(bytesMin, writtenBytes), bytesMax) + FAILED_SNAPSHOT_MARGIN_BYTES;
+}
+
+function assertConsistent(plan: SpacePlan, sizes: SpaceSizes): void {
+  const { bytesMin, bytesMax } = sizes.snapshot;
+  const fits = plan.headroomBytes >= 0;
+  const isWaived = plan.waivedReserveBytes !== null;
+  assert(
+    0 <= bytesMin && bytesMin <= bytesMax,
+    "a snapshot has {} to {} bytes",
+    bytesMin,
+    bytesMax,
+  );
+  assert(!Number.isNaN(plan.headroomBytes), "the space beside the next snapshot is not a number");
+  assert(reserveBytes(plan, sizes) >= 0, "the reserve is negative, or not a number");
+  assert(fits || !plan.needsSnapshot, "writes would wait for a snapshot that does not fit");
+  assert(fits || isWaived, "the log would leave space for a snapshot that does not fit");
+  assert(!fits || !plan.isOverdrawn, "the node is overdrawn, although its snapshot fits");
+  assert(plan.isLow || !plan.needsSnapshot, "writes would wait, but no check would follow");
+  assert(sizes.scratchBytes > 0 || !plan.releasesScratch, "there is no scratch to free");
+}
+
+/** While a change shrinks the database, the next snapshot counts at the new size. */
+function usualReserveBytes(plan: SpacePlan, state: StateSizes): number {
+  const { marginBytes, growthReserveBytes } = plan;
+  if (state.unwrittenBytes !== null) {
+    return state.unwrittenBytes + snapshotGrowth(state, marginBytes) + growthReserveBytes;
+  }
+  return state.shrinkTargetBytes ?? grownSnapshotBytes(state, marginBytes) + growthReserveBytes;
+}
+
+/** Each byte of the margin may become state. Only a database reports its growth itself. */
+function grownSnapshotBytes(state: StateSizes, marginBytes: number): number {
+  return state.nextSnapshotBytes + (state.hasDatabase ? 0 : marginBytes);
+}
+
+/** The following snapshot needs this much more than the deletion of the stored one frees. */
+function snapshotGrowth(state: StateSizes, marginBytes: number): number {
+  return Math.max(0, grownSnapshotBytes(state, marginBytes) - state.storedSnapshotBytes);
+}
+
+/** Applies while space is low. */
+function shouldBeginSnapshot(sizes: SpaceSizes, needsSnapshot: boolean): boolean {
+  const { freeBytes, snapshot, nextSnapshotBytes, storedSnapshotBytes } = sizes;
+  if (sizes.mayHaveShrunk) return true;
+  if (needsSnapshot) return freeBytes >= snapshot.bytesMin;
+  if (sizes.shrinkTargetBytes !== null || freeBytes < nextSnapshotBytes) return false;
+  return sizes.freeableLogBytes >= Math.max(SPACE_CHECK_BYTES, storedSnapshotBytes / 4);
 }
 
 /** The reserve limits only the log, and a short entry can add many pages to a database. */
@@ -127,7 +272,7 @@ function isChangeUnsafe(
  */
 function shouldFinishChange(sizes: SpaceSizes, headroomBytes: number): boolean {
   const { leaderStagedBytes, freeBytes, snapshot } = sizes;
-  if (leaderStagedBytes === 0 || sizes.isSnapshotRunning) return false;
+  if (leaderStagedBytes === 0 || sizes.unwrittenBytes !== null) return false;
   const needsWal = freeBytes < snapshot.bytesMin + STATE_FREE_BYTES_MIN;
   const laterHeadroomBytes = headroomBytes + 2 * leaderStagedBytes;
   const fitsLater = laterHeadroomBytes >= SPACE_RESERVE_BYTES + STATE_FREE_BYTES_MIN;

@@ -17,7 +17,14 @@ function planFor(changes: Partial<SpaceSizes>) {
     changeBytes: null,
     incomingBytes: 0,
     isBlocked: false,
-    isSnapshotRunning: false,
+    hasDatabase: true,
+    nextSnapshotBytes: 100,
+    storedSnapshotBytes: 100,
+    unwrittenBytes: null,
+    saveBytes: 0,
+    freeableLogBytes: 0,
+    backlogBytes: 0,
+    mayHaveShrunk: false,
     canCompact: true,
     isApplying: false,
     wouldRestrictWrites: true,
@@ -87,7 +94,7 @@ describe("the plan for disk space", () => {
   });
 
   it("stops writes and frees scratch if a running snapshot would run out of space", () => {
-    const plan = planFor({ isSnapshotRunning: true, freeBytes: 95, scratchBytes: 60 });
+    const plan = planFor({ unwrittenBytes: 50, freeBytes: 95, scratchBytes: 60 });
     assert.deepEqual([plan.needsSnapshot, plan.releasesScratch], [true, true]);
   });
 });
