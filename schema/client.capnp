@@ -77,7 +77,7 @@ struct ClientMessage {
     cancelWatch @22 :Void;
     # Cancels the watch that has the same requestId. The node sends no response. WatchAnswers that
     # are already in flight still arrive. It also cancels a Call, whose response then reports the
-    # outcome. A node of 0.4.0 lets the Call finish.
+    # outcome.
 
     # Node to client:
     watchAnswer @23 :WatchAnswer;
@@ -329,7 +329,7 @@ struct StatusAnswer {
   # Null unless this is the response to an `activity` request.
 
   wallTimeMs @27 :UInt64;
-  # The system clock of the node's host, in milliseconds since 1970. 0 from older releases.
+  # The system clock of the node's host, in milliseconds since 1970.
 
   machine @28 :MachineStatus;
   # The state machine versions. Null if no state machine declares versions, on this node or on a
@@ -344,7 +344,7 @@ struct StatusAnswer {
 
   warnings @31 :List(Text);
   # Notices that do not affect the health of the cluster. They are separate from `notes` because
-  # older releases treat every note as a health problem.
+  # a client treats every unknown note as a health problem.
 
   witness @32 :WitnessStatus;
   # Null if the cluster has no witness.
@@ -402,10 +402,10 @@ struct StatusAnswer {
   # True if the node runs the SQL store. False on a witness.
 
   sqlExtensions @49 :SqlExtensions;
-  # Null if the node does not run the SQL store, or is older than release 0.6.0.
+  # Null if the node does not run the SQL store.
 
   archive @50 :ArchiveStatus;
-  # Null on a witness, and on a node that is older than release 0.7.0.
+  # Null on a witness.
 
   leaderPriority @51 :UInt16;
   # See Peer.SignOfLife.leaderPriority.
@@ -630,7 +630,7 @@ struct Activity {
   # Set by the leader: a sample of the entries that were committed in the last second, oldest first.
 
   usage @7 :Usage;
-  # Not set by older nodes, or if access rules may apply to the client.
+  # Not set if access rules may apply to the client.
 }
 
 struct Usage {
@@ -732,8 +732,7 @@ struct Commit {
 struct FormatWait {
   # A member that blocks an upgrade of the cluster's format or of the state machine version.
   #
-  # Never add fields to this struct, because it is a list element. Release 0.2.0 sends it without
-  # `code`, so a reader must accept both sizes.
+  # Never add fields to this struct, because it is a list element.
 
   id @0 :UInt64;
   # The node id of the member.

@@ -180,8 +180,8 @@ struct Hello {
   # other side of the split brain, with the role `client`.
 
   machineKind @27 :UInt16;
-  # The kind of the dialer's state machine (see Identity in storage.capnp). 0 from witnesses, from
-  # older releases, and from clients other than joining nodes.
+  # The kind of the dialer's state machine (see Identity in storage.capnp). 0 from witnesses, and
+  # from clients other than joining nodes.
 }
 
 struct NodeProcess {
@@ -195,7 +195,7 @@ struct NodeProcess {
   # The time since the process started, measured with its monotonic clock.
 
   log @2 :LogState;
-  # Null until the node's Raft core has started, and from older releases.
+  # Null until the node's Raft core has started.
 }
 
 struct LogState {
@@ -437,7 +437,7 @@ struct AppendEntriesRequest {
 
   isNotice @8 :Bool;
   # True if the follower should respond only if it rejects the request. Never set in a request with
-  # entries. Older releases ignore this field and always respond, which is harmless.
+  # entries.
 }
 
 struct AppendEntriesResponse {
@@ -672,13 +672,13 @@ struct SignOfLife {
   # The maximum time until the next keepalive on a healthy connection, in milliseconds.
 
   acceptance @2 :UInt16;
-  # Whether the sender accepts new connections. 0: it does, or it is an older release. 1: it is full
+  # Whether the sender accepts new connections. 0: it does. 1: it is full
   # of clients, and accepts only nodes and operators. 2: it accepts none, because its certificate is
   # not valid. A receiver treats any other value as 0.
 
   diskScale @3 :UInt16;
   # The disk space that the data directory of a SQL server can use: 2^(diskScale / 1024) bytes.
-  # 0: the space is unknown, or the sender is an older release.
+  # 0: the space is unknown.
 
   # The fields below fill a third word. The sender omits that word unless it knows a member whose
   # leader priority is not normal, or it is overdrawn.
@@ -688,7 +688,7 @@ struct SignOfLife {
   # as 0.
 
   connectedVoters @5 :UInt16;
-  # The number of other voters that the sender is connected to. 0 from an older release.
+  # The number of other voters that the sender is connected to.
 
   declinesLeadership @6 :Bool;
   # True if the sender must not be made the leader because of its priority.

@@ -92,7 +92,7 @@ async function streamState(response: ServerResponse): Promise<void> {
     Object.entries(queries).map(async ([name, query]) => {
       for await (const _result of subscribeSql(raft, query.toSQL(), { signal })) {
         // Drizzle reads the rows again, to convert them to the types of the schema.
-        Object.assign(state, { [name]: await query, leader: raft.leader?.id });
+        Object.assign(state, { [name]: await query, leader: raft.status().leader?.id });
         // The other subscription may have failed, and ended the response.
         if (response.writableEnded) return;
         const isFull = !response.write(`data: ${JSON.stringify(state)}\n\n`);

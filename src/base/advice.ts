@@ -227,7 +227,7 @@ export function setAddressCommand(id: NodeId, address: Address): string {
   return `raft member set ${id} --address ${shellQuote(address)}`;
 }
 
-/** Ends a warning about changed state machine code. Released clients match it: do not reword it. */
+/** Ends a warning about changed state machine code. Clients match it: do not reword it. */
 export const OTHER_CODE_FIX =
   "if the rules have changed, go back and make the change a new version of machineVersions; if " +
   'not, machineVersions = { oldest: 1, newest: 1 } says so; "raft rehearse" tells which it is';
@@ -238,7 +238,7 @@ export const TYPED_CODE_FIX =
   ".version(2); otherwise pass { versions: { oldest: 1, newest: 1 } } to defineStateMachine; " +
   '"raft rehearse" shows whether the behavior differs';
 
-/** Rejects a plaintext connection. Released clients match this text: do not reword it. */
+/** Rejects a plaintext connection. */
 export const TLS_ONLY = "this node takes encrypted connections only: give a certificate " +
   "(--tls-dir, option tls)";
 

@@ -113,7 +113,7 @@ export const NOTE_CODES = [
   "leader_preferred",
   /** The node and the processes that share its memory limit use most of that limit. */
   "memory_low",
-  /** A note of an older or newer version that this version cannot classify. */
+  /** A note of a newer version that this version cannot classify. */
   "other",
 ] as const;
 

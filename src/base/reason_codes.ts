@@ -40,6 +40,8 @@ export type RefusalCode =
   | "member_is_witness"
   /** A witness tried to join with the id of a server. */
   | "member_is_server"
+  /** The release of a node or client is too old to work with the other side. */
+  | "release_unsupported"
   /** The node's release cannot read the cluster's data format. */
   | "format_unsupported"
   /** The node does not support a state machine version that the cluster requires. */

@@ -103,7 +103,7 @@ export const sendCall: unique symbol = Symbol.for("raft.sendCall");
 /** The method of `RaftClient` that changes or reads the cluster's revocation list. */
 export const sendRevocations: unique symbol = Symbol("sendRevocations");
 
-/** The function of `Raft` that runs a SQL read on its node. A release before 0.9 lacks it. */
+/** The function of `Raft` that runs a SQL read on its node. */
 export const directRead: unique symbol = Symbol.for("raft.directRead");
 
 /** The method with which a node runs such a read within the limits of its own `RaftClient`. */

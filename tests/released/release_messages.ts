@@ -7,6 +7,9 @@ import type { openDataDirectory } from "../../src/core/storage/directory/data_di
 
 export const RELEASES = new URL("../testdata/releases/", import.meta.url);
 
+/** The only release whose nodes and clients must work with this one. */
+export const PREVIOUS_RELEASE = "0.11.0-fa4700adc";
+
 export const SEGMENT_BYTES = 64 * 1024;
 
 /** The keys in `past`, in the order of their writes. Each has its own name as its value. */

@@ -28,6 +28,7 @@ import {
   describeAllFields,
   type MessageKind,
   PAST_KEYS,
+  PREVIOUS_RELEASE,
   type ReleasedMessage,
   RELEASES,
   SEGMENT_BYTES,
@@ -100,10 +101,14 @@ function requiredFields(schemas: string): string[] {
     .filter((name) => !NEVER_STORED.test(name));
 }
 
-function testRelease(fixtures: string): void {
+function testRelease(release: string): void {
+  const fixtures = fileURLToPath(new URL(release, RELEASES));
+  const isPrevious = release === PREVIOUS_RELEASE;
   const textOf = (name: string): string => readFileSync(join(fixtures, name), "utf8");
   const messages = textOf("messages.jsonl").trimEnd().split("\n")
-    .map((line): ReleasedMessage => JSON.parse(line));
+    .map((line): ReleasedMessage => JSON.parse(line))
+    // A status is not stored, and a node of an older release is refused before it sends one.
+    .filter(({ kind }) => isPrevious || kind !== "status");
 
   it("has messages that decode to the release's own values", () => {
     for (const message of messages) {
@@ -112,14 +117,16 @@ function testRelease(fixtures: string): void {
     }
   });
 
-  it("has messages that set every field of the stored structs and the handshake", () => {
-    const set = new Set(messages.flatMap((message) => {
-      const { layout, isFlat } = READERS[message.kind];
-      const view = isFlat ? viewFlat : viewFramed;
-      return [...setFields(view(bytesOf(message), layout), layout)];
-    }));
-    assert.deepEqual(requiredFields(textOf("schemas.txt")).filter((name) => !set.has(name)), []);
-  });
+  if (isPrevious) {
+    it("has messages that set every field of the stored structs and the handshake", () => {
+      const set = new Set(messages.flatMap((message) => {
+        const { layout, isFlat } = READERS[message.kind];
+        const view = isFlat ? viewFlat : viewFramed;
+        return [...setFields(view(bytesOf(message), layout), layout)];
+      }));
+      assert.deepEqual(requiredFields(textOf("schemas.txt")).filter((name) => !set.has(name)), []);
+    });
+  }
 
   it("has a directory that opens with all of its fields", async () => {
     using folder = temporaryFolder();
@@ -153,5 +160,5 @@ function testRelease(fixtures: string): void {
 }
 
 for (const release of readdirSync(RELEASES)) {
-  describe(`release ${release}`, () => testRelease(fileURLToPath(new URL(release, RELEASES))));
+  describe(`release ${release}`, () => testRelease(release));
 }

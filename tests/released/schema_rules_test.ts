@@ -1,37 +1,16 @@
-/** Today's schemas follow the compatibility rules of peer.capnp, compared with every release. */
+/** Today's schemas follow the compatibility rules of peer.capnp, compared with the previous release. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { RELEASES } from "./release_messages.ts";
+import { PREVIOUS_RELEASE, RELEASES } from "./release_messages.ts";
 import { brokenRules, readSchemas } from "./schema_rules.ts";
-
-/** The changes that were already released. Never add to this list: change the schema instead. */
-const RELEASED_CHANGES: ReadonlySet<string> = new Set([
-  // message_check.ts accepts the earlier sizes of these two structs.
-  "client.FormatWait.code: added to a list element",
-  "storage.Recovery.lostFromMs: added to a list element",
-  "storage.Recovery.lostToMs: added to a list element",
-  // These fields use padding, so the size of the struct is unchanged.
-  "kv.Change.deadlineHigh: added to a list element",
-  "kv.Change.deadlineLow: added to a list element",
-  // Only the names of these fields have changed.
-  "peer.ClonePair.earlierId: removed, renamed or moved",
-  "peer.ClonePair.laterId: removed, renamed or moved",
-  "peer.ClonePair.earlierAddress: removed, renamed or moved",
-  "peer.ClonePair.laterAddress: removed, renamed or moved",
-]);
 
 const current = readSchemas(fileURLToPath(new URL("../..", import.meta.url)));
 
-describe("the schemas", () => {
-  for (const release of readdirSync(RELEASES)) {
-    it(`are compatible with release ${release}`, () => {
-      const released = readFileSync(new URL(`${release}/schemas.txt`, RELEASES), "utf8");
-      const broken = brokenRules(released, current).filter((line) => !RELEASED_CHANGES.has(line));
-      assert.deepEqual(broken, []);
-    });
-  }
+it("the schemas are compatible with the previous release", () => {
+  const released = readFileSync(new URL(`${PREVIOUS_RELEASE}/schemas.txt`, RELEASES), "utf8");
+  assert.deepEqual(brokenRules(released, current), []);
 });
 
 describe("brokenRules", () => {

@@ -49,8 +49,6 @@ export interface MemberStatus {
   /**
    * The node id, or 0 if it is unknown.
    *
-   * @deprecated Use `id`.
-   *
    * @ignore
    */
   readonly nodeId: NodeId;

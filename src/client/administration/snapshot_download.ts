@@ -166,8 +166,8 @@ async function requestSnapshot(
 }
 
 /**
- * Opens a stale snapshot, and compares it with the node's log. Nodes before release 0.4.0 send any
- * state that they have applied, so the client repeats the checks of node/complete_state.ts.
+ * Opens a stale snapshot, and compares it with the node's log. The comparison counts the
+ * entries that the snapshot lacks, and waits while the node is still replaying them.
  */
 async function openStaleSnapshot(
   link: Link,

@@ -8,7 +8,7 @@
 import { formatDuration, formatSize } from "../../core/config/units.ts";
 import { formatNodeIds, isOrAre } from "../../base/counted.ts";
 import type { Index, JsonObject, NodeId } from "../../base/types.ts";
-import { NOTE_PREFIXES } from "../../base/legacy_text.ts";
+import { NOTE_PREFIXES } from "../../base/message_text.ts";
 import {
   hasOneCopy,
   isWitnessHalfFull,

@@ -12,8 +12,7 @@ import { action, finding } from "./finding.ts";
 
 /**
  * Returns a finding if new clients cannot connect to write. Uses the reference node's note, and
- * also the observer's own evidence. The note can be a keepalive interval old, and older nodes do
- * not send it.
+ * also the observer's own evidence. The note can be a keepalive interval old.
  */
 export function blockedClientFindings(state: ClusterState): HealthFinding[] {
   const { members, newestStatus, leaderId } = state;

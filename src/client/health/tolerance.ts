@@ -88,10 +88,7 @@ function failedStateMachines({ statuses }: ClusterState): NodeId[] {
  * members that did not respond.
  */
 export function failuresTolerated(state: ClusterState): number | null {
-  const { newestStatus } = state;
   if (state.leaderId === null) return 0;
-  // An older version does not report the old voters, so assume that any failure stops writes.
-  if (newestStatus.joint && newestStatus.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
     Math.max(0, quorumMarginAfterFailover(state, fullyConnectedVoterIds(voters)));

@@ -57,7 +57,7 @@ import type {
   LaterReleaseCommand,
 } from "../../core/wire/messages/kv_tables.ts";
 import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
-import { isNewerCommand } from "../../base/legacy_text.ts";
+import { isNewerCommand } from "../../base/message_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
   clusterClientOf,
@@ -313,11 +313,9 @@ export class KeyValueClient {
   }
 
   /**
-   * Reads a key.
+   * Reads a key in the form of the wire. Applications use {@linkcode KeyValueClient.getItem}.
    *
    * @returns A result with `found: false` and an empty value if the key does not exist.
-   * @deprecated Use {@linkcode KeyValueClient.getItem}. It returns null for a missing key, which
-   *   cannot be mistaken for an empty value.
    *
    * @ignore
    */
@@ -503,7 +501,6 @@ export class KeyValueClient {
       const { entries, more, servedBy, ageMs } = await this.#readRange(range, options);
       return { type: "list", revision, items: entries, more, servedBy, ageMs };
     }
-    // Every release supports `list`, which is the older form of a range query.
     const outcome = await this.#query(query, options);
     return { ...expectResult(outcome, "list"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }

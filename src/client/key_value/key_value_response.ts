@@ -17,7 +17,7 @@ import type { Index } from "../../base/types.ts";
 import type { QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 import { decodeKvResult } from "../../core/wire/messages/kv_codec.ts";
 import type { KvItem, KvResult } from "../../core/wire/messages/kv_messages.ts";
-import { isUnknownQuery } from "../../base/legacy_text.ts";
+import { isUnknownQuery } from "../../base/message_text.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 
 /** Thrown if the condition of a write is not met. Nothing was changed. */

@@ -196,7 +196,7 @@ class LeaveBeforeStopTask {
   async #removeAndPromoteSpare({ members }: Membership, standby?: NodeId): Promise<RoundResult> {
     const { id } = this.#options;
     // A `setAddress` with a voter's current address changes nothing, but fails if that voter has
-    // left, also on older leaders. Without this precondition, voters that stop together would all
+    // left. Without this precondition, voters that stop together would all
     // promote the same spare and shrink the cluster to that one node.
     const preconditions = members.filter((member) => member.voter && member.id !== id)
       .map(({ id, address }): MemberChangeRequest => ({ action: "setAddress", id, address }));

@@ -32,8 +32,6 @@ export interface EndpointObservation {
   /**
    * The node id, or 0 if the node has never responded.
    *
-   * @deprecated Use `id`.
-   *
    * @ignore
    */
   readonly nodeId: NodeId;

@@ -1,7 +1,6 @@
 /**
  * The rules for a node whose state machine lags behind its log. driver/apply/apply_lag.ts detects
- * the lag, and each follower reports it in its acknowledgements. A node of an older release does
- * not report lag, so it counts as up to date.
+ * the lag, and each follower reports it in its acknowledgements.
  *
  * Apply lag never affects votes, commits or elections, so it cannot prevent a failover. It has
  * three effects:

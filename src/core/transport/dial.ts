@@ -25,6 +25,7 @@ import {
 import { decodeHelloReplyFrame } from "../wire/messages/hello_codec.ts";
 import { nameProblem } from "./node_identity.ts";
 import { isTlsRefusal, writeTlsRefusal } from "./tls_refusal.ts";
+import { refuseUnsupportedRelease } from "./unsupported_release.ts";
 
 export interface DialOptions {
   readonly address: Address;
@@ -184,8 +185,9 @@ export class Dial {
       decoder.push(chunk);
       const frame = this.#hasReply ? null : decoder.next();
       if (frame === null) return;
-      const reply = decodeHelloReplyFrame(frame);
-      checkPeerTls(stream, reply);
+      const received = decodeHelloReplyFrame(frame);
+      checkPeerTls(stream, received);
+      const reply = refuseUnsupportedRelease(received);
       this.#hasReply = true;
       this.#stopTimer();
       const handOver = (next: ByteStreamHandler): void => void (this.#handler = next);

@@ -56,8 +56,7 @@ export async function connectSecured(
 const FINAL_CODES = ["ECANCELED", "ECONNREFUSED", "ENOTFOUND", "ETIMEDOUT", "ETLSCERTIFICATE"];
 
 /**
- * Tries TLS first, and falls back to plaintext if the peer does not support it. An older release
- * without TLS simply closes the connection.
+ * Tries TLS first, and falls back to plaintext if the peer does not support it.
  */
 async function connectTlsOrPlaintext(
   network: Network,

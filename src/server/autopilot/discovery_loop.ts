@@ -76,8 +76,8 @@ export class DiscoveryLoop {
 
   /**
    * True if the node was in stable contact with a leader until just now. If such a node is removed,
-   * the removal was probably not an automatic replacement. This estimate is needed only if a leader
-   * with an older release did not record the cause.
+   * the removal was probably not an automatic replacement. This estimate is needed only if the
+   * configuration does not record the cause.
    */
   get hadLeaderContact(): boolean {
     return this.#isLeaderContactStable &&

@@ -40,7 +40,7 @@ import type { InboundConnection } from "../../core/transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
 import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
 import { encodeHandshake } from "../../core/wire/messages/hello_codec.ts";
-import { withUninitializedPrefix } from "../../base/legacy_text.ts";
+import { withUninitializedPrefix } from "../../base/message_text.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions, DiscoverySettings } from "./autopilot_options.ts";

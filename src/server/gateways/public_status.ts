@@ -11,7 +11,7 @@
  */
 import type { WireStatus } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
-import { replaceStuckReason } from "../../base/legacy_text.ts";
+import { replaceStuckReason } from "../../base/message_text.ts";
 
 type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "stuck">;
 

@@ -21,7 +21,7 @@ interface DependencyTypes {
   readonly clock: Clock;
   readonly logger: Journal;
   readonly options: NodeOptions;
-  /** Undefined without discovery. The option that carries it keeps its released name. */
+  /** Undefined without discovery. */
   readonly discovery: NodeOptions["found"];
   readonly timing: RaftTiming;
   readonly directory: DataDirectory;

@@ -274,8 +274,7 @@ function createClientParts(
 function serviceStarterOf({ calls, agenda }: Store): ((host: LeaderHost) => LeaderService) | null {
   // The SQL store brings its own service.
   if (calls) return (host) => calls[START_SERVICE](host);
-  // A typed state machine has an agenda of timers and side effects. The node supplies the service
-  // for that, because the application's module may bundle an older library that lacks it.
+  // A typed state machine has an agenda of timers and side effects.
   if (agenda) return (host) => startAgendaService(host, agenda);
   return null;
 }

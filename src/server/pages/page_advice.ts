@@ -58,11 +58,7 @@ export const OPERATORS_ONLY =
 
 export const ONLY_QUERIES = "This page runs only queries that read. To change data, use raft sql";
 
-export const OLD_SQL_LEADER =
-  "This view needs a leader of release 0.6 or later. Until the upgrade is complete, use raft sql";
-
 export const NO_BACKUPS =
   "This node takes no backups. Open the page of a server that runs with --backup";
 
-export const NO_TYPED_STATE =
-  "This needs a typed state machine, and a leader of release 0.6 or later";
+export const NO_TYPED_STATE = "This needs a typed state machine";

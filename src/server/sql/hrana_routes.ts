@@ -16,7 +16,7 @@ import {
 } from "../gateways/api/sql_requests.ts";
 import { cursorToPipeline, toCursorResponse } from "../../stores/sql/protocol/cursor.ts";
 import { IN_TRANSACTION } from "../../stores/sql/protocol/baton.ts";
-import { failureResponse, withoutBaton } from "../../stores/sql/protocol/failure_response.ts";
+import { failureResponse } from "../../stores/sql/protocol/failure_response.ts";
 import { isLeaseCall } from "../../stores/sql/protocol/lease_call.ts";
 import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
 import { withLeaseReads } from "./lease_reads.ts";
@@ -58,12 +58,7 @@ export async function serveHrana(
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
   let reply = await deliverCall(sender, call, signal);
-  let failure = decodeFailure(reply);
-  const forOlderLeader = failure && withoutBaton(call, failure);
-  if (forOlderLeader !== null) {
-    reply = await deliverCall(sender, forOlderLeader, signal);
-    failure = decodeFailure(reply);
-  }
+  const failure = decodeFailure(reply);
   // A client that may have disconnected must not be left with an open transaction.
   abortIfHalfClosed?.();
   if (failure !== null) {

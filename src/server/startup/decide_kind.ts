@@ -65,18 +65,12 @@ export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
   return 2 * kinds.filter((kind) => kind === first).length > kinds.length ? first : "unclear";
 }
 
-/**
- * Returns the oldest data format that supports this kind of state machine. Older releases declare
- * no kind, so only their format shows that they lack the SQL store.
- */
+/** Returns the oldest data format that supports this kind of state machine. */
 export function minFormatForKind(kind: MachineKind | undefined): Format {
   return kind === MachineKind.sql ? SQL_STORE_FORMAT : FORMAT_MIN;
 }
 
-/**
- * True if both kinds are declared, and differ. Witnesses and older releases declare no kind, and
- * match every kind.
- */
+/** True if both kinds are declared, and differ. A witness declares none, and matches every kind. */
 export function isOtherKind(one: MachineKind | undefined, other: MachineKind | undefined): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }

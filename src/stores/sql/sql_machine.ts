@@ -25,6 +25,7 @@ import {
   type BuiltInParts,
   DEFAULT_PARTS,
   LIBRARY_COPY,
+  PARTS_VERSION,
 } from "../../core/state_machine/store.ts";
 
 /** More than ordinary writes leave unflushed between two checkpoints. */
@@ -40,6 +41,7 @@ function partsOf(machine: SqlMachine): BuiltInParts {
   const original = { machine, files: machine, snapshots };
   return {
     kind: "sql",
+    version: PARTS_VERSION,
     libraryCopy: LIBRARY_COPY,
     database: machine,
     calls: machine,

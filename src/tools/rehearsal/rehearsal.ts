@@ -26,7 +26,7 @@ import type { RehearsalCheck, RehearsalReport, RehearsedVersion } from "./rehear
 import { formatResult } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 import { stepsWithUpgrade } from "./upgraded_steps.ts";
-import { isBlockedInput } from "../../base/legacy_text.ts";
+import { isBlockedInput } from "../../base/message_text.ts";
 
 export interface RehearsalInput {
   readonly recording: Recording;

@@ -23,11 +23,7 @@
  */
 import type { SendSnapshot } from "../../consensus/effects.ts";
 import type { InstallSnapshotResponse } from "../../consensus/messages.ts";
-import {
-  SNAPSHOT_WINDOW_BYTES_AFTER_LOSS,
-  SNAPSHOT_WINDOW_BYTES_MAX,
-  SNAPSHOT_WINDOW_BYTES_MIN,
-} from "../../../base/limits.ts";
+import { SNAPSHOT_WINDOW_BYTES_MAX, SNAPSHOT_WINDOW_BYTES_MIN } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import { ReaderClosedError } from "../../storage/snapshots/open_readers.ts";
@@ -67,7 +63,6 @@ interface SnapshotTransfer {
   storedBytes: number;
   /** The limit for the bytes that are sent but not yet stored. */
   windowBytes: number;
-  windowBytesMax: number;
   /** A chunk that filled the window. Its round trip decides the next size of the window. */
   timedChunk: { readonly endOffset: number; readonly sentAtMs: number } | null;
   isReading: boolean;
@@ -209,7 +204,6 @@ export class SnapshotSender {
       nextOffset: 0,
       storedBytes: 0,
       windowBytes: SNAPSHOT_WINDOW_BYTES_MIN,
-      windowBytesMax: SNAPSHOT_WINDOW_BYTES_MAX,
       timedChunk: null,
       isReading: false,
       retries: 0,
@@ -229,12 +223,12 @@ export class SnapshotSender {
 
   #resizeWindow(transfer: SnapshotTransfer): void {
     const { clock, electionTimeoutMs } = this.#options;
-    const { timedChunk, storedBytes, windowBytes, windowBytesMax } = transfer;
+    const { timedChunk, storedBytes, windowBytes } = transfer;
     if (timedChunk === null || storedBytes < timedChunk.endOffset) return;
     transfer.timedChunk = null;
     const isFast = clock.nowMs() - timedChunk.sentAtMs < electionTimeoutMs / 4;
     transfer.windowBytes = isFast
-      ? Math.min(2 * windowBytes, windowBytesMax)
+      ? Math.min(2 * windowBytes, SNAPSHOT_WINDOW_BYTES_MAX)
       : Math.max(windowBytes / 2, SNAPSHOT_WINDOW_BYTES_MIN);
   }
 
@@ -399,9 +393,6 @@ function isWindowFull(transfer: SnapshotTransfer): boolean {
 
 /** Continues at the offset that the follower has reported, with the smallest window. */
 function resumeAt(transfer: SnapshotTransfer, offset: number): void {
-  // An older follower drops the chunks beyond its queue, and each loss costs an election timeout.
-  // The handshake does not show the follower's release, so every loss lowers the limit.
-  if (offset < transfer.nextOffset) transfer.windowBytesMax = SNAPSHOT_WINDOW_BYTES_AFTER_LOSS;
   transfer.nextOffset = offset;
   transfer.windowBytes = SNAPSHOT_WINDOW_BYTES_MIN;
   transfer.timedChunk = null;

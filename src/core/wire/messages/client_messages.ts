@@ -117,7 +117,7 @@ export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
 
 /**
  * Cancels the watch or the call with this `correlationId`. Responses that are in flight still
- * arrive, and a call always gets its response. A node of 0.4.0 ignores the request for a call.
+ * arrive, and a call always gets its response.
  */
 export type CancelWatchRequest = Envelope<"cancelWatch">;
 

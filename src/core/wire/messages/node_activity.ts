@@ -40,7 +40,7 @@ export interface ShownMessage {
 
 // The live page receives this whole object. To add a field:
 //
-// 1. Make it optional, because older nodes do not send it.
+// 1. Make it optional, because nodes of the previous release do not send it.
 // 2. Add it to `Activity` in schema/client.capnp and to `ACTIVITY` in client_tables.ts.
 // 3. Set it in `ActivityRecorder` in driver/activity.ts.
 // 4. Display it in browser/live/node_details.tsx.
@@ -69,7 +69,7 @@ export interface NodeActivity {
    */
   readonly commitMs: readonly number[];
   /**
-   * Reported only over a client connection. Omitted by older nodes, and if access rules may apply to
+   * Reported only over a client connection. Omitted if access rules may apply to
    * the client.
    *
    * @ignore

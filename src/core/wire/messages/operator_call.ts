@@ -1,7 +1,6 @@
 /**
  * The calls with which an operator inspects and steers the leader's service. A call is one marker
- * byte and a JSON object. The SQL service of release 0.4 rejects it, because it is not JSON. A reply
- * is JSON.
+ * byte and a JSON object. A reply is JSON.
  *
  * @module
  */

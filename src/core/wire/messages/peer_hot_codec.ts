@@ -109,7 +109,7 @@ export interface Keepalive {
   readonly acceptance?: ConnectionAcceptance;
   /** The disk space that the data directory can use, to within 0.1%. Omitted if it is unknown. */
   readonly diskBytes?: number | undefined;
-  /** Omitted by older releases, and if all priorities that the sender knows are normal. */
+  /** Omitted if all priorities that the sender knows are normal. */
   readonly candidacy?: Candidacy | undefined;
   /** True if the sender's log has taken the space of its next snapshot. Otherwise omitted. */
   readonly isOverdrawn?: boolean | undefined;

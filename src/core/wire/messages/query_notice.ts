@@ -5,8 +5,7 @@
  * because they would block that node too.
  *
  * The notice is a query response with correlation id 0 and the node's id in `servedBy`. A keepalive
- * has the same form with `servedBy` 0. Older clients ignore both, so the notice needs no new
- * protocol version.
+ * has the same form with `servedBy` 0. A simple client can ignore both.
  *
  * @module
  */

@@ -2,8 +2,7 @@
  * Encodes a _stale call_: a SQL request that may read an outdated state, and must not write. It has
  * one marker byte, the maximum age of that state in four bytes, and the request.
  *
- * An ordinary request is JSON, which never starts with the marker. A release before 0.6 therefore
- * rejects a stale call, instead of running it with the right to write.
+ * An ordinary request is JSON, which never starts with the marker.
  *
  * @module
  */

@@ -9,7 +9,7 @@ import { redactTokens } from "../../../base/without_tokens.ts";
 import type { Index } from "../../../base/types.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
-import { isNewerCommand } from "../../../base/legacy_text.ts";
+import { isNewerCommand } from "../../../base/message_text.ts";
 import { DENIED_FIX, LEASE_FIX, REFUSED_FIX } from "./api_advice.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";

@@ -43,7 +43,7 @@ export class EtcdGateway {
     this.#node = new NodeAdapter(host);
     const { options } = host;
     this.#metrics = new MetricsPage({
-      usage: options.usage ?? options.etcd?.usage ?? (() => null),
+      usage: options.usage ?? (() => null),
       moreMetrics: etcdMetrics,
     });
   }

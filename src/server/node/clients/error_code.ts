@@ -30,7 +30,7 @@ const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["shutdown", "shutdown"],
   ["too_stale", "tooStale"],
   ["refused", "refused"],
-  // Released clients close the connection on an unknown code, so `isDenied` marks this case.
+  // Clients close the connection on an unknown code, so `isDenied` marks this case.
   ["denied", "refused"],
   ["change_in_progress", "changeInProgress"],
   ["answer_forgotten", "answerForgotten"],

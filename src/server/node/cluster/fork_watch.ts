@@ -71,8 +71,7 @@ export class ForkWatch {
   }
 
   /**
-   * In the order of `forkedClusterIds`. All clients, including older ones, report a cluster with
-   * such a note as unhealthy.
+   * In the order of `forkedClusterIds`. Clients report a cluster with such a note as unhealthy.
    */
   get notes(): Note[] {
     if (this.#forks.size === 0) return this.#deps.floor?.notes ?? [];

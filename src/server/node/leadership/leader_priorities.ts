@@ -65,7 +65,7 @@ export class LeaderPriorities {
     const keepsUp = unfitness === "log_behind" && matchIndexOf(driver, id) >= this.#olderLastIndex;
     if (unfitness !== null && !keepsUp) return unfitness;
     const candidacy = transport.stateOf(id)?.candidacy;
-    if (candidacy === undefined) return "older_release";
+    if (candidacy === undefined) return "unreported";
     if (candidacy.declinesLeadership) return "declines";
     // With fewer connections, the server could depose the leader and then lose the election.
     return candidacy.connectedVoters < ownCandidacy.connectedVoters ? "few_connections" : null;

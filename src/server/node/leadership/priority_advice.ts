@@ -11,7 +11,7 @@ import type { Unfitness } from "./target_fitness.ts";
 
 export type DeclineReason = "stopping" | "effects_paused" | "request" | "failure";
 
-export type TargetObstacle = Unfitness | "older_release" | "declines" | "few_connections";
+export type TargetObstacle = Unfitness | "unreported" | "declines" | "few_connections";
 
 export type LeaderObstacle =
   | "diverged"
@@ -30,7 +30,7 @@ const OBSTACLES: Readonly<Record<Obstacle, string>> = {
   "wrong_state": "its state machine is stuck or has diverged; follow the advice of raft health",
   "apply_behind": "its state machine is behind; wait until it has caught up",
   "log_behind": "its log is behind; wait until it has caught up",
-  "older_release": "it has not reported its connections; upgrade it if it runs an older release",
+  "unreported": "it has not reported its connections yet",
   "few_connections": "it is connected to fewer voters than the leader; check its network",
   "diverged": "the state of a member has diverged; repair that member first",
   "archive_behind": "recent changes are not archived; check the backup destination",

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { ProcessUsage } from "../../../base/runtime/process.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, LeaderPriority, NodeId } from "../../../base/types.ts";
 import type { NodeSettings } from "../../../core/driver/driver_options.ts";
@@ -93,14 +92,6 @@ export interface EtcdOptions {
    * @ignore
    */
   readonly missedBytesMax?: number;
-  /**
-   * Returns the resource usage of the process, for the metrics.
-   *
-   * @deprecated Use `usage` in the node's options.
-   *
-   * @ignore
-   */
-  readonly usage?: () => ProcessUsage;
 }
 
 /** The options of a node, as passed to `Raft.start`. */
@@ -298,8 +289,6 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
 
 /**
  * Node options with a required state machine.
- *
- * @deprecated Use {@linkcode NodeOptions}, in which `stateMachine` defaults to the key-value store.
  *
  * @ignore
  */

@@ -77,7 +77,7 @@ export class OwnProcess {
 
   /**
    * Probes the address that the data directory records for this member. This detects a clone
-   * without the help of peers, which may be down or run an older release.
+   * without the help of peers, which may be down.
    *
    * @throws {ClonedNodeError} If this process is the clone.
    */
@@ -106,7 +106,7 @@ export class OwnProcess {
     const asClient = helloOfClient(identity, nodeId);
     const first = await send(asClient);
     if (first?.instanceId !== instanceId || first.process?.id === this.#processId) return;
-    // The other process runs an older release without clone notices, so this process exits.
+    // A process of an unsupported release ignores clone notices, so this process exits.
     if (first.process === undefined) return this.#stopAsClone({ survivorAddress: address });
     const { id: otherId, uptimeMs, log } = first.process;
     if (log !== undefined && mayBeAhead(log)) {

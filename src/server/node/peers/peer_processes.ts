@@ -195,7 +195,7 @@ export class PeerProcesses {
     return linked;
   }
 
-  /** Returns null if the sender is an older release that sends no process id. */
+  /** Returns null if the sender has sent no process id. */
   #recordProcess(
     { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
   ): { readonly instance: DirectoryProcesses; readonly dialer: SeenProcess } | null {

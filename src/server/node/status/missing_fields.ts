@@ -37,7 +37,7 @@ export function watchMissingFields(
   { logger, afterApplied }: Dependencies<"logger" | "afterApplied">,
   edits: MachineEdits | undefined,
 ): StatusSource {
-  // Only a typed state machine tracks its fields, and not if it was bundled with an older release.
+  // Only a typed state machine tracks its fields.
   if (edits === undefined) return {};
   const { fields } = edits;
   // The listener runs whenever entries were applied, but must log each list only once. The state
@@ -46,7 +46,7 @@ export function watchMissingFields(
   let loggedMismatches: readonly string[] = [];
   afterApplied.add(() => {
     const { mismatches, missing } = fields;
-    if (mismatches?.length && mismatches !== loggedMismatches) {
+    if (mismatches.length > 0 && mismatches !== loggedMismatches) {
       loggedMismatches = mismatches;
       logger.warn(describeMismatches(mismatches), { event: "field_missing" });
     }

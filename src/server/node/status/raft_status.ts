@@ -115,7 +115,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
       ...reachabilityOf(deps, member.id, core),
     })),
   };
-  // Report witness alarms as notes, because older clients interpret every alarm as divergence.
+  // Report witness alarms as notes, because clients interpret a plain alarm as divergence.
   const alarms = witness === null ? [] : witnessFromStatuses([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));

@@ -28,8 +28,7 @@ function withNode({ items }: Listing, node: string): RunningStatement[] {
 function listReads(operate: Operate, { id, address }: LeaderHint): Promise<RunningStatement[]> {
   return operate<Listing>({ action: "list_sql", isLocal: true }, { id, address }).then(
     (listing) => withNode(listing, String(id)),
-    // A failure must not hide the statements of the other nodes. For example, a follower of an
-    // older release rejects this call, and has no reads to list anyway.
+    // A failure must not hide the statements of the other nodes.
     () => [],
   );
 }

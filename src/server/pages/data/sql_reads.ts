@@ -15,7 +15,7 @@ import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, FAILURE_STATUS } from "../../../stores/sql/protocol/sql_call.ts";
 import { findStatement } from "../../../stores/sql/text/tokenizer.ts";
 import { keyText, shownValue } from "../keys/key_names.ts";
-import { OLD_SQL_LEADER, ONLY_QUERIES } from "../page_advice.ts";
+import { ONLY_QUERIES } from "../page_advice.ts";
 import { CELL_BYTES, PAGE_ROWS, textCell } from "./cells.ts";
 
 export type Send = (request: Uint8Array) => Promise<Uint8Array>;
@@ -55,8 +55,6 @@ async function sendRequest<Result>(send: Send, request: object): Promise<Result>
   const failure = decodeFailure(reply);
   if (failure !== null) {
     const { code, message } = failure;
-    // This request is well-formed, so only a release without stale calls fails to parse it.
-    if (code === "BAD_REQUEST") throw new InvalidRequestError(OLD_SQL_LEADER);
     // HTTP status 400 means that the query is at fault. For any other failure, the page reports
     // that the data is unavailable.
     throw FAILURE_STATUS[code] === 400

@@ -6,7 +6,7 @@
  * the leader that knows the secret can continue it, and it accepts each count once.
  *
  * A baton is client input. It grants no permission, and a forged session can set only what the
- * client could also set with SQL. The batons of release 0.4 have no session.
+ * client could also set with SQL.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import {
   type GuardState,
 } from "./transaction_guard.ts";
 
-/** Nodes of release 0.4 also read this suffix, to decide whether a lost request can have committed. */
+/** The end of a baton whose stream has an open transaction. */
 export const IN_TRANSACTION = ".t";
 
 export interface Counters {
@@ -61,13 +61,10 @@ export const NEW_SESSION: Session = {
 /** The equivalent of a null baton. Its id matches no stream. */
 export const NEW_BATON: Baton = { id: "0.0", session: NEW_SESSION, isInTransaction: false };
 
-const BATON = /^(\w{1,64}\.\d{1,16})(?:\.(\d[^.]{0,600}))?(\.t)?$/;
+const BATON = /^(\w{1,64}\.\d{1,16})\.(\d[^.]{0,600})(\.t)?$/;
 const SESSION =
   /^([0-3]),([01]),(-?\d{1,19}),(\d{1,19}),(\d{1,19})(?:,(\d{1,9}))?((?:,\w+=\d{1,10})*)$/;
-/**
- * Release 0.5 rejects a session with unknown fields, and then forgets its guard. Newer fields are
- * therefore written as values of `query_only`, of which that release uses only the last.
- */
+/** Two fields are written as values of `query_only`. Nodes of the previous release read them too. */
 const NEWER_FIELDS = /^,query_only=(\d),query_only=(\d{1,9}),query_only=0(?=,|$)/;
 
 /**
@@ -101,10 +98,7 @@ export function decodeBaton(text: string | null): Baton | null {
   if (text === null) return NEW_BATON;
   const [, id, sessionText, suffix] = BATON.exec(text) ?? [];
   if (id === undefined) return null;
-  // Without a session, the stream may have any state.
-  const session = sessionText === undefined
-    ? { ...NEW_SESSION, hasLocalState: true }
-    : decodeSession(sessionText);
+  const session = decodeSession(sessionText!);
   if (session === null) return null;
   if (suffix === undefined) return { id, session, isInTransaction: false };
   return { id, session: { ...session, guard: "lost" }, isInTransaction: true };

@@ -6,20 +6,17 @@
  *
  * @module
  */
-import { joinBytes } from "../../../base/bytes.ts";
 import {
   type Baton,
   decodeBaton,
   encodeBaton,
   encodeSession,
   IN_TRANSACTION,
-  isBound,
   NEW_BATON,
-  NEW_SESSION,
   storedSqlBit,
 } from "./baton.ts";
 import { isEndedOnPurpose } from "./ended_transaction.ts";
-import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
+import { forEachStatement, type Json, parsePipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
 import {
   classifyHead,
@@ -122,10 +119,8 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   });
   // The stream stays bound to its local state until the client has seen that the state is lost.
   const showsLoss = hasFailed && rejectsBaton(failure);
-  // Only a leader of release 0.4 rejects an unbound baton, and it cannot restore the session.
-  const isSessionLost = showsLoss && baton !== null && !isBound(baton);
   const nextSession = encodeSession({
-    ...isSessionLost ? NEW_SESSION : session,
+    ...session,
     guard: guard.state,
     beginFailure: guard.beginFailure,
     storedBegins,
@@ -146,24 +141,6 @@ export function continuesLostTransaction(call: Uint8Array, { session }: Baton): 
   const heads = statementHeads(parsePipeline(call)?.requests ?? [], 0);
   const verdicts = heads.map((head) => guard.admit(head));
   return !verdicts.includes("run") && (verdicts.includes("fail") || guard.isBlocking);
-}
-
-/**
- * Returns the same request for a new stream if its baton was rejected, or null if the client could
- * notice the difference. A leader of release 0.4 rejects every unbound baton.
- */
-export function withoutBaton(call: Uint8Array, failure: SqlFailure): Uint8Array | null {
-  const pipeline = rejectsBaton(failure) ? readPipeline(call) : null;
-  const baton = pipeline?.baton ? decodeBaton(pipeline.baton) : null;
-  if (baton === null || isBound(baton)) return null;
-  const { session } = baton;
-  if (
-    encodeSession({ ...session, guard: "none", beginFailure: null }) !== encodeSession(NEW_SESSION)
-  ) return null;
-  if (new TransactionGuard(session.guard).admit(firstHead(pipeline!)) !== "run") return null;
-  // Of two fields with the same name, the last one applies.
-  const end = call.lastIndexOf("}".charCodeAt(0));
-  return joinBytes([call.subarray(0, end), encoder.encode(',"baton":null}')]);
 }
 
 function rejectsBaton({ code }: SqlFailure): boolean {

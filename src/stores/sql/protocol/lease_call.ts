@@ -2,8 +2,7 @@
  * Encodes a _lease call_: a SQL read for which the leader's lease may replace the round that confirms
  * its leadership. It has one marker byte, followed by the request, including any stamp.
  *
- * An ordinary request is JSON, which never starts with the marker. A release before 0.8 therefore
- * rejects a lease call without running it.
+ * An ordinary request is JSON, which never starts with the marker.
  *
  * @module
  */

@@ -30,8 +30,6 @@ export class PartWindow<Part> {
   readonly #sender: PartSender<Part>;
   readonly #inFlight: { readonly part: Part; readonly outcome: Promise<PartOutcome> }[] = [];
   #size = 1;
-  /** False if the receiver rejects early parts, as a leader of release 0.9 does. */
-  #mayGrow = true;
 
   constructor(clock: Pick<Clock, "nowMs">, sender: PartSender<Part>) {
     this.#clock = clock;
@@ -53,11 +51,8 @@ export class PartWindow<Part> {
   /** Resolves after all parts are applied. */
   async drain(): Promise<void> {
     const unapplied: Part[] = [];
-    for (const { part, outcome: pending } of this.#inFlight.splice(0)) {
-      const outcome = await pending;
-      const wasTooEarly = outcome === "void" && unapplied.length === 0;
-      if (wasTooEarly) this.#mayGrow = false;
-      if (outcome !== "applied") unapplied.push(part);
+    for (const { part, outcome } of this.#inFlight.splice(0)) {
+      if (await outcome !== "applied") unapplied.push(part);
     }
     if (unapplied.length > 0) this.#size = 1;
     for (const part of unapplied) await this.#sender.repeat(part);
@@ -67,7 +62,7 @@ export class PartWindow<Part> {
     const startMs = this.#clock.nowMs();
     const outcome = await this.#sender.attempt(part);
     const isQuick = outcome === "applied" && this.#clock.nowMs() - startMs < PART_MS_MAX;
-    if (isQuick && this.#mayGrow) this.#size = Math.min(this.#size + 1, WINDOW_PARTS_MAX);
+    if (isQuick) this.#size = Math.min(this.#size + 1, WINDOW_PARTS_MAX);
     else this.#size = Math.ceil(this.#size / 2);
     return outcome;
   }

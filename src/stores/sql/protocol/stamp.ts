@@ -8,7 +8,7 @@
  * - An _epoch_ is a random id that the leader chooses. It refuses writes with any other epoch.
  * - A _ticket_ is the leader's epoch, followed by a version of the database.
  * - A _stamp_ is a ticket, followed by the random id of one attempt. It is the first field of the
- *   call's JSON. An older leader ignores that field.
+ *   call's JSON.
  * - A _question_ requests the outcome of the attempt with a given stamp.
  *
  * @module

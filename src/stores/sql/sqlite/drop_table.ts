@@ -14,7 +14,7 @@ import type { Connection } from "./connection.ts";
 import { SqlError } from "../text/sql_error.ts";
 import { Tokenizer, unquote } from "../text/tokenizer.ts";
 
-/** Requests the check. A pragma would make a leader of release 0.4 run the `ON DELETE` actions. */
+/** The comment with which a statement requests the check. */
 const CHECK_HINT = "/* unless a foreign key protects it */";
 
 const WITH_TARGET = `WITH target AS (

@@ -36,10 +36,7 @@ const DEFAULT_OPTIMIZE_MASK = 0xfffe;
 /** By default, SQLite checks only the tables that the connection has read. A stream uses several. */
 const OPTIMIZE_ALL_TABLES = 0x10000;
 
-/**
- * Turns foreign keys on, as if the stream had never set them (see drop_table.ts). Older leaders
- * read it as an ordinary pragma.
- */
+/** Turns foreign keys on, as if the stream had never set them (see drop_table.ts). */
 export const RESET_FOREIGN_KEYS = "PRAGMA /* back to the default */ foreign_keys = ON";
 
 export interface Pragma {

@@ -47,7 +47,7 @@ export function buildMachineView(
   const statuses = all.filter(({ nodeId, configurationIndex }) =>
     configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
   ).sort((a, b) => a.nodeId - b.nodeId);
-  // A leader on an older release does not report state machine versions.
+  // A node whose own state machine declares no versions may report none.
   const source = [chosen, ...statuses].find(({ machine }) => machine !== undefined);
   if (source?.machine === undefined) return null;
   const members = new Map(statuses.map(({ nodeId, machine }): [NodeId, MemberMachine] => {

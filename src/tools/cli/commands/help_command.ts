@@ -129,7 +129,8 @@ export const man = declareCommand({
 export const version = declareCommand({
   name: "version",
   summary: "Print version, commit, protocol, data format and runtime",
-  description: "Two raft binaries are compatible if they share a protocol version.",
+  description:
+    "A release works with the nodes and clients of the previous release, and opens the data of every release. See raft help restart.",
   examples: {
     "raft version -o json": "print the details as JSON, for scripts and bug reports",
     "raft version --field version": "only the version number",

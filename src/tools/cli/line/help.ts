@@ -287,7 +287,8 @@ function restartPage(style: Style): string {
   return `${style.bold("Rolling restart or upgrade: repeat these steps for each node")}\n\n` +
     formatTwoColumns(restartSteps, style) +
     wrapAll(
-      "\nOld and new releases can run in the same cluster. After all nodes are upgraded, the " +
+      "\nThis release and the previous one can run in the same cluster. From an older release, " +
+        "take a backup, stop all nodes, and start each with the new binary. After all nodes are upgraded, the " +
         "cluster upgrades its data format, and the older release can no longer open the data. " +
         "To keep a rollback possible, run one node with --hold-format until you have verified " +
         "the upgrade.\n",

@@ -6,7 +6,7 @@
 import { DeniedError, RaftError, RefusedError } from "../../../../base/errors.ts";
 import { errorCodeOf } from "../../../node/clients/error_code.ts";
 import { ForwardedError } from "../../../node/clients/forwarder.ts";
-import { isNewerCommand } from "../../../../base/legacy_text.ts";
+import { isNewerCommand } from "../../../../base/message_text.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { ValidResult } from "./etcd_client.ts";
 

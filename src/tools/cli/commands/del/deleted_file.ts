@@ -148,8 +148,8 @@ export class DeletedFileWriter {
   }
 
   /** Marks the initial copy as complete and removes the `.partial` suffix. */
-  async markComplete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
-    this.#write([{ isComplete: true, hasLifetimes }]);
+  async markComplete(): Promise<void> {
+    this.#write([{ isComplete: true, hasLifetimes: true }]);
     await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
     this.#isComplete = true;
   }

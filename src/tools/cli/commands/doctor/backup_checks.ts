@@ -18,7 +18,7 @@ const DAILY_BYTES_MAX = 10 * 2 ** 30;
  * deleted grow fast.
  */
 export function checkBackupSettings(statuses: readonly NodeStatus[]): CheckResult[] {
-  // A witness omits `archive`, and so does a release before 0.7.0.
+  // A witness omits `archive`.
   const servers = statuses.filter(({ archive }) => archive !== undefined);
   const withBackups = servers.filter(({ backup }) => backup !== undefined);
   return [

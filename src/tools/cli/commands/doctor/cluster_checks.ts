@@ -7,7 +7,7 @@
  */
 import { shellQuote } from "../../../../base/advice.ts";
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
-import { isOtherCodeFix, withoutQuorumSteps } from "../../../../base/legacy_text.ts";
+import { isOtherCodeFix, withoutQuorumSteps } from "../../../../base/message_text.ts";
 import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
 import { canCommit } from "../../../../client/health/finding.ts";
 import { canCommitWithout } from "../../../../client/health/tolerance.ts";

@@ -69,8 +69,8 @@ async function listOnFollowers(
   const listings = await Promise.all(members.map(({ address, status }) => {
     // An unreachable member has no status, and gets a note below. The callers handle the leader.
     if (status === null || status.role === "leader") return [];
-    // A witness (a voter without a database) and a node of an older release reject the call. They
-    // run no reads, so a failure counts as an empty list.
+    // A witness (a voter without a database) rejects the call. It runs no reads, so a failure
+    // counts as an empty list.
     return callFollower<Listing>(context, address, { action: "list_sql" })
       .then((listing) => [{ ...listing, node: status.nodeId, address }], () => []);
   }));

@@ -8,7 +8,7 @@ import { shellWord, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
-import { sqlLimitFlagOf } from "../../../../base/legacy_text.ts";
+import { sqlLimitFlagOf } from "../../../../base/message_text.ts";
 
 /** Returns the command that replaces `.import` if the user needs a CSV flag. */
 export function importFlagAdvice(

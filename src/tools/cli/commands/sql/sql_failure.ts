@@ -6,7 +6,7 @@
 import type { SqlFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
-import { namesWritableSchema } from "../../../../base/legacy_text.ts";
+import { namesWritableSchema } from "../../../../base/message_text.ts";
 
 /** The error of one statement, or the failure of a whole request. */
 export interface SqlError {

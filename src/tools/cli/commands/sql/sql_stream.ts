@@ -151,9 +151,8 @@ export class SqlStream {
     return this.#send.isStale?.() ?? false;
   }
 
-  /** The pragmas and counters. Null if the baton lacks them, as it does in release 0.4. */
+  /** The pragmas and counters. Null if the baton is malformed. */
   get session(): Session | null {
-    if (this.#baton?.includes(",") === false) return null;
     return decodeBaton(this.#baton)?.session ?? null;
   }
 

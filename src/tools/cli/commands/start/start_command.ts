@@ -52,7 +52,6 @@ async function clearReadyFile(context: CommandContext, values: StartValues): Pro
   await context.host.files.remove(values.readyFile);
 }
 
-/** Duplicate keys are not an error, because earlier releases accepted them. */
 function warnOfDuplicateKeys(logger: LogtapeLogger, file: ConfigurationFile | null): void {
   if (file === null) return;
   for (const { key, previousLine, line } of file.duplicates) {

@@ -49,7 +49,7 @@ export class KeyWaiter {
       this.#notify();
       for await (const _ of this.#watch) this.#notify();
     } catch {
-      // Fall back to polling. For example, an older cluster does not support watches.
+      // Fall back to polling. For example, the node may have reached its limit of watches.
     }
     this.#isWatching = false;
     this.#notify();

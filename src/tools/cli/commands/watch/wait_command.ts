@@ -28,7 +28,7 @@ import { fetchMemberStatus } from "../../cluster/own_status.ts";
 import { pollTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { otherStoreOf } from "../../../../base/legacy_text.ts";
+import { lacksKeyValueStore } from "../../../../base/message_text.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { KeyWaiter } from "./key_waiter.ts";
 
@@ -280,7 +280,7 @@ function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedStat
 
 /**
  * Returns a message if the member has not applied the log up to `index`. It queries the member
- * directly, because an older or a restarted node may not have reported its index to the leader.
+ * directly, because a restarted node may not have reported its index to the leader.
  */
 async function applyWaitReason(
   context: CommandContext,
@@ -367,7 +367,7 @@ async function pollOnce(poll: () => Promise<PollResult>): Promise<PollResult> {
     return await poll();
   } catch (error) {
     if (error instanceof DeniedError) throw error;
-    const isTransient = (error instanceof RaftError && otherStoreOf(error) === null) ||
+    const isTransient = (error instanceof RaftError && !lacksKeyValueStore(error)) ||
       (error instanceof CommandFailure && error.isRetryable);
     if (!isTransient) throw error;
     return { missing: error.message };

@@ -15,7 +15,7 @@ import { ClusterClient } from "../../../../../src/server/gateways/etcd/cluster/c
 import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { encodeKvCommand, encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
 import { type KvCommand, PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
-import { NEWER_COMMAND } from "../../../../../src/base/legacy_text.ts";
+import { NEWER_COMMAND } from "../../../../../src/base/message_text.ts";
 import { drain } from "../../../../kit/microtask_drain.ts";
 import { ManualBackend } from "../../../node/clients/client_service_world.ts";
 import { plainPut } from "../../../../kit/plain_put.ts";

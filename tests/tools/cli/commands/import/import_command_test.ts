@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError, NoQuorumError } from "../../../../../src/base/errors.ts";
 import { encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { NEWER_COMMAND } from "../../../../../src/base/legacy_text.ts";
+import { NEWER_COMMAND } from "../../../../../src/base/message_text.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { type Ran, runLine } from "../../run_line.ts";

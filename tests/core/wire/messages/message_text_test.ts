@@ -14,7 +14,7 @@ import type {
   ErrorResponse,
 } from "../../../../src/core/wire/messages/client_messages.ts";
 import { type HelloReply, refuseHello } from "../../../../src/core/wire/messages/hello.ts";
-import { isBlockedInput } from "../../../../src/base/legacy_text.ts";
+import { isBlockedInput } from "../../../../src/base/message_text.ts";
 import { ClientMessage as ClientStruct } from "../../../../examples/protocol_client/generated/client.ts";
 import { clientMessages, encodeClient } from "../wire_samples.ts";
 import { BLOCKED_REASON } from "../../../../src/stores/typed/agenda_commands.ts";

@@ -1,7 +1,6 @@
 /**
- * Recognizes our own messages by their text, where no reason code is available: older versions send
- * none, and some errors have no field for one. Released versions depend on these strings, so never
- * reword them.
+ * Recognizes our own messages by their text, where a message has no field for a reason code. The
+ * previous release matches the same strings, so do not reword them.
  *
  * This is the only file that matches the wording of our own messages, with one exception:
  * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
@@ -55,7 +54,6 @@ export function isOtherCodeFix(line: string): boolean {
   return CODE_FIXES.includes(line);
 }
 
-/** Formats an uninitialized node's rejection so that older clients recognize it. */
 export function withUninitializedPrefix(waitsFor: string): string {
   return `${UNINITIALIZED_PREFIX}${waitsFor}`;
 }
@@ -77,8 +75,8 @@ export function replaceStuckReason(message: string, replacement: string): string
 // Errors of the stores, which have no reason code.
 
 /** True if the error shows that the cluster runs a custom state machine. */
-export function otherStoreOf({ message }: Error): "custom" | null {
-  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
+export function lacksKeyValueStore({ message }: Error): boolean {
+  return /\bnot (?:run )?the key-value store/.test(message);
 }
 
 /** True if the error message reports that a snapshot has no SQL database. */
@@ -103,7 +101,7 @@ export function isBlockedInput(message: string): boolean {
 
 // Status notes.
 
-/** Older clients recognize these notes by their prefixes, so our notes must keep the prefixes. */
+/** The fixed starts of notes. A client removes them if it shows the rest under its own heading. */
 export const NOTE_PREFIXES = {
   "one_copy": "one copy: ",
   "witness_filling": "the witness has used ",
@@ -119,8 +117,7 @@ export function withoutNotePrefix(code: keyof typeof NOTE_PREFIXES, message: str
 }
 
 /**
- * The steps that need a quorum. They are part of the text of notes and alarms, because older
- * clients print only that text.
+ * The steps that need a quorum. They are part of the text of notes and alarms.
  */
 const QUORUM_STEPS: readonly (readonly [step: RegExp, replacement: string])[] = [
   [/; delete unused keys, or raise the quota: .*$/, ""],
