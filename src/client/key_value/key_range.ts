@@ -79,3 +79,9 @@ export function isInRange(key: Uint8Array, range: KvKeys): boolean {
   if (isOneKey(range)) return !comesBefore(range.key, key);
   return isUnbounded(range) || comesBefore(key, range.end);
 }
+
+/** True if some key is in both ranges. */
+export function rangesOverlap(one: KvKeys, other: KvKeys): boolean {
+  const laterStart = comesBefore(one.key, other.key) ? other.key : one.key;
+  return isInRange(laterStart, one) && isInRange(laterStart, other);
+}

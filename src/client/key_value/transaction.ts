@@ -97,7 +97,10 @@ export interface GetStep {
 export interface ListStep {
   /** The prefix. An empty prefix matches all keys. */
   readonly list: BytesOrText;
-  /** The maximum number of items. Default: the limit of the key-value store. */
+  /**
+   * The maximum number of items. The step returns at most one page of 1,000 items or 1 MiB, unless a
+   * later step deletes or overwrites one of the keys. It then returns all that it has matched.
+   */
   readonly limit?: number;
   /** If true, the items include their values. Default: true. */
   readonly withValues?: boolean;

@@ -72,6 +72,7 @@ export function applyKeyValueCommand(
   data: KeyValueData,
   command: KvCommand,
   revision: Index,
+  returnsOverwrittenRanges = false,
 ): KvResult | LongWork<KvResult> {
   switch (command.type) {
     case "put":
@@ -90,7 +91,7 @@ export function applyKeyValueCommand(
     case "leaseRevoke":
       return applyLeaseRevoke(data, command, revision);
     case "transaction":
-      return applyTransaction(data, command, revision);
+      return applyTransaction(data, command, revision, { returnsOverwrittenRanges });
     case "compact":
       return applyCompact(data, command);
     case "keepHistory":

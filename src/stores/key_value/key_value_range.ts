@@ -50,6 +50,13 @@ interface RangeLimits {
   readonly bytesMax?: number;
   /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
   readonly entryBytes?: number;
+  /** If true, the result is not limited to one page. `bytesMax` must then be set. */
+  readonly isWhole?: boolean;
+}
+
+/** True if a result lacks entries that the range has requested. */
+export function isCutShort({ limit }: KvRange, { entries, more }: KvRangeResult): boolean {
+  return more && (limit === 0 || entries.length < limit);
 }
 
 /**
@@ -59,15 +66,13 @@ interface RangeLimits {
 export function* queryRange(
   table: KeyValueTable,
   range: KvRange,
-  { bytesMax = Infinity, entryBytes = ENTRY_BYTES }: RangeLimits = {},
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES, isWhole = false }: RangeLimits = {},
 ): LongWork<KvRangeResult> {
   const { keys, revision, order, countOnly } = range;
   const withCount = countOnly || range.withCount;
-  const entriesMax = countOnly
-    ? 0
-    : range.limit === 0
-    ? LIST_ITEMS_MAX
-    : Math.min(range.limit, LIST_ITEMS_MAX);
+  const pageItemsMax = isWhole ? Math.ceil(bytesMax / entryBytes) : LIST_ITEMS_MAX;
+  const pageBytesMax = isWhole ? bytesMax : LIST_BYTES_MAX;
+  const entriesMax = countOnly ? 0 : Math.min(range.limit || pageItemsMax, pageItemsMax);
   const isByKey = order.by === "key" && !order.descending;
   const isFiltered = range.revisionMin + range.revisionMax + range.createRevisionMin +
       range.createRevisionMax > 0;
@@ -90,7 +95,9 @@ export function* queryRange(
     matching += 1;
     if (!isByKey || found.length < entriesMax) found.push(entry);
     // To bound memory use, keep only the entries that sort first.
-    if (found.length > 2 * LIST_ITEMS_MAX) found = sortAndLimit(found, entriesMax, compare);
+    if (found.length > 2 * Math.max(entriesMax, LIST_ITEMS_MAX)) {
+      found = sortAndLimit(found, entriesMax, compare);
+    }
     if (!withCount && isByKey && matching > entriesMax) break;
   }
   if (!isByKey) found = sortAndLimit(found, entriesMax, compare);
@@ -99,7 +106,7 @@ export function* queryRange(
   for (const entry of found) {
     const described = describeEntry(entry, range.withValues ? entry.value : NO_BYTES);
     bytes += described.key.length + described.value.length + entryBytes;
-    if (bytes > bytesMax || (bytes > LIST_BYTES_MAX && entries.length > 0)) break;
+    if (bytes > bytesMax || (bytes > pageBytesMax && entries.length > 0)) break;
     entries.push(described);
   }
   return {

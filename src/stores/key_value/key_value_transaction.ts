@@ -7,6 +7,9 @@
  * 2. Errors are detected before the first write, so a failed transaction changes nothing.
  * 3. The steps run in order, and each step sees the effects of the earlier steps.
  *
+ * A range returns one page, and the client can read the rest at a revision. From format 14, a range
+ * whose keys the transaction then overwrites is returned whole, or else the transaction is rejected.
+ *
  * @module
  */
 import { unreachable } from "../../base/assert.ts";
@@ -30,7 +33,7 @@ import type {
 } from "../../core/wire/messages/kv_messages.ts";
 import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
-import { isOneKey, singleKeyRange } from "../../client/key_value/key_range.ts";
+import { isOneKey, rangesOverlap, singleKeyRange } from "../../client/key_value/key_range.ts";
 import {
   deleteKeys,
   invalidResult,
@@ -42,6 +45,7 @@ import {
 import {
   compareBytes,
   describeEntry,
+  isCutShort,
   queryRange,
   responseBytes,
   revisionRefusal,
@@ -49,21 +53,40 @@ import {
 import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { transactionFault } from "./transaction_fault.ts";
 
+const NO_BYTES = new Uint8Array(0);
+
 // Results are replicated state, so this message must be the same in all builds. The leader reports
 // the detailed error before it appends a transaction.
 const INVALID = invalidResult("The transaction cannot be carried out");
 const TOO_LARGE = invalidResult("What the keys held is too large for an answer");
+const RANGE_TOO_LARGE = invalidResult(
+  "The transaction was not applied, because it would change more keys than it can return: read " +
+    "and change a smaller range",
+);
 const TOO_MANY = invalidResult("The transaction looks at too many keys");
+
+interface TransactionRules {
+  /** False in the formats before 14, and for a transaction without writes. */
+  readonly returnsOverwrittenRanges?: boolean;
+  readonly keysMax?: number;
+}
+
+type WriteStep = KvPutOperation | KvDeleteOperation;
+
+export function writtenKeys(step: WriteStep): KvKeys {
+  return step.type === "put" ? singleKeyRange(step.key) : step.keys;
+}
 
 export function* applyTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
   revision: Index,
-  keysMax: number = TRANSACTION_KEYS_MAX,
+  { returnsOverwrittenRanges = false, keysMax = TRANSACTION_KEYS_MAX }: TransactionRules = {},
 ): LongWork<KvResult> {
   if (transactionFault(transaction) !== null) return INVALID;
   const execution = new TransactionExecution(data, revision, keysMax);
   const plan = yield* execution.plan(transaction);
+  if (returnsOverwrittenRanges) yield* execution.planWholeRanges(plan);
   if (execution.refusal !== null) return execution.refusal;
   const result = yield* execution.execute(plan);
   // If the transaction wrote nothing, it reports the revision of the most recent change.
@@ -88,7 +111,19 @@ export function* queryTransaction(
 interface TransactionPlan {
   readonly type: "transaction";
   readonly succeeded: boolean;
-  readonly steps: readonly (Exclude<KvOperation, KvTransaction> | KvRangeFound | TransactionPlan)[];
+  readonly steps: readonly (PlannedStep | TransactionPlan)[];
+}
+
+type PlannedStep = Exclude<KvOperation, KvTransaction> | KvRangeFound;
+
+/** Returns the steps in the order of their execution, with nested transactions flattened. */
+function flatSteps({ steps }: TransactionPlan): PlannedStep[] {
+  return steps.flatMap((step) => step.type === "transaction" ? flatSteps(step) : step);
+}
+
+function writesWithin(keys: KvKeys, steps: readonly PlannedStep[]): WriteStep[] {
+  return steps.filter((step) => step.type === "put" || step.type === "delete")
+    .filter((step) => rangesOverlap(writtenKeys(step), keys));
 }
 
 /** A range read that was already executed during planning. */
@@ -103,6 +138,8 @@ class TransactionExecution {
   readonly #revision: Index;
   #bytesLeft = TRANSACTION_RESULT_BYTES_MAX;
   #keysLeft: number;
+  /** The ranges that are not limited to one page. Their space in the result is reserved. */
+  readonly #wholeRanges: KvRange[] = [];
 
   constructor(data: KeyValueData, revision: Index, keysMax: number) {
     this.#data = data;
@@ -182,6 +219,50 @@ class TransactionExecution {
     }
   }
 
+  /**
+   * Selects the ranges that must be returned whole: those in which a later step destroys a value,
+   * and those between two writes, whose content no revision has.
+   */
+  *planWholeRanges(plan: TransactionPlan): LongWork<void> {
+    const steps = flatSteps(plan);
+    const destroysValue = (write: WriteStep): boolean =>
+      write.type === "delete" || this.#data.table.find(write.key) !== NO_ENTRY;
+    for (const [at, step] of steps.entries()) {
+      if (this.refusal !== null) return;
+      if (step.type !== "range" || step.countOnly) continue;
+      const later = writesWithin(step.keys, steps.slice(at + 1));
+      if (later.length === 0) continue;
+      const earlier = writesWithin(step.keys, steps.slice(0, at));
+      if (earlier.length === 0 && !later.some(destroysValue)) continue;
+      yield* this.#reserveRange(step, earlier);
+      this.#wholeRanges.push(step);
+    }
+  }
+
+  /**
+   * Reserves the most space that a range can need after the `earlier` writes, or rejects the
+   * transaction. Each written key can move one more of the present keys within the range's limit.
+   */
+  *#reserveRange(range: KvRange, earlier: readonly WriteStep[]): LongWork<void> {
+    const { table } = this.#data;
+    let writtenCount = 0;
+    for (const write of earlier) {
+      writtenCount += write.type === "put" ? 1 : yield* table.countIn(write.keys, 0);
+      if (write.type === "delete") continue;
+      const { key, value } = write.keepValue ? table.entryOf(table.find(write.key)) : write;
+      this.#bytesLeft -= responseBytes({ key, value: range.withValues ? value : NO_BYTES });
+    }
+    if (this.#bytesLeft < 0) return this.#recordRefusal(RANGE_TOO_LARGE);
+    const widened = {
+      ...range,
+      withCount: false,
+      limit: range.limit && range.limit + writtenCount,
+    };
+    const found = yield* queryRange(table, widened, { bytesMax: this.#bytesLeft, isWhole: true });
+    if (isCutShort(widened, found)) return this.#recordRefusal(RANGE_TOO_LARGE);
+    for (const entry of found.entries) this.#bytesLeft -= responseBytes(entry);
+  }
+
   #recordRefusal(refusal: KvResult | null): void {
     this.refusal ??= refusal;
   }
@@ -211,8 +292,12 @@ class TransactionExecution {
   }
 
   *#read(range: KvRange): LongWork<KvRangeResult> {
-    const found = yield* queryRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
-    for (const entry of found.entries) this.#bytesLeft -= responseBytes(entry);
+    const isWhole = this.#wholeRanges.includes(range);
+    const bytesMax = isWhole ? TRANSACTION_RESULT_BYTES_MAX : this.#bytesLeft;
+    const found = yield* queryRange(this.#data.table, range, { bytesMax, isWhole });
+    if (!isWhole) {
+      for (const entry of found.entries) this.#bytesLeft -= responseBytes(entry);
+    }
     return { ...found, entries: found.entries.map(copyKvEntry) };
   }
 

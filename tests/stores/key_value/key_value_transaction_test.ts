@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../../src/base/limits.ts";
+import {
+  LIST_BYTES_MAX,
+  LIST_ITEMS_MAX,
+  TRANSACTION_PARTS_MAX,
+  TRANSACTION_STEPS_MAX,
+} from "../../../src/base/limits.ts";
+import { WHOLE_RANGE_FORMAT } from "../../../src/base/types.ts";
 import { prefixRange, singleKeyRange } from "../../../src/client/key_value/key_range.ts";
 import { KeyValueLeases } from "../../../src/stores/key_value/key_value_leases.ts";
 import { runToCompletion } from "../../../src/core/state_machine/long_work.ts";
@@ -299,7 +305,7 @@ describe("ranges", () => {
     data.table.history.begin(0);
     const keysMax = 10;
     const apply = (revision: number, ...then: KvOperation[]) =>
-      runToCompletion(applyTransaction(data, transaction(then), revision, keysMax));
+      runToCompletion(applyTransaction(data, transaction(then), revision, { keysMax }));
     for (let i = 1; i <= 5; i += 1) apply(i, put(`key-${i}`, ""));
     const count = all({ countOnly: true });
     assert.equal(apply(6, count, count).type, "transaction");
@@ -314,7 +320,49 @@ describe("ranges", () => {
       relation: "=",
       operand: 1,
     }));
-    const compared = applyTransaction(data, transaction([], { compares }), 7, keysMax);
+    const compared = applyTransaction(data, transaction([], { compares }), 7, { keysMax });
     assert.equal(runToCompletion(compared).type, "invalid");
+  });
+});
+
+describe("a range whose keys the transaction then overwrites", () => {
+  const deleteAll = del("", { keys: prefixRange(NONE) });
+
+  function worldWith(count: number, valueBytes: number, format = WHOLE_RANGE_FORMAT): World {
+    const world = new World();
+    world.store.useFormat(format);
+    for (let at = 0; at < count; at += 1) {
+      world.apply(transaction([put(`k${at}`, "", { value: new Uint8Array(valueBytes) })]));
+    }
+    return world;
+  }
+
+  /** Returns the number of entries of the first range, or else the type of the result. */
+  function returned(world: World, ...steps: KvOperation[]): number | string {
+    const result = world.apply(transaction(steps));
+    if (result.type !== "transaction") return result.type;
+    return result.results.find((one) => one.type === "range")!.entries.length;
+  }
+
+  it("has more than one page from format 14 on, and other ranges keep their page", () => {
+    const count = LIST_ITEMS_MAX + 1;
+    const older = worldWith(count, 0, WHOLE_RANGE_FORMAT - 1);
+    assert.equal(returned(older, all(), deleteAll), LIST_ITEMS_MAX);
+    const world = worldWith(count, 0);
+    assert.equal(returned(world, all(), put("k0", "")), count);
+    assert.equal(returned(world, all(), put("new", "")), LIST_ITEMS_MAX);
+    const descending = all({ order: { by: "revision", descending: true } });
+    assert.equal(returned(world, descending, deleteAll), count + 1);
+  });
+
+  it("rejects the transaction if the result would be too large", () => {
+    const world = worldWith(10, LIST_BYTES_MAX);
+    const keys = Array.from({ length: 10 }, (_, at) => `k${at}`);
+    const singleKeys = [...keys.map((key) => range(key)), ...keys.map((key) => put(key, ""))];
+    for (const steps of [[all(), deleteAll], singleKeys]) {
+      assert.equal(returned(world, ...steps), "invalid");
+    }
+    assert.equal(returned(world, del("k0"), all({ limit: 7 }), del("k1")), 7);
+    assert.equal(returned(world, all(), deleteAll), 8);
   });
 });
