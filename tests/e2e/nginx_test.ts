@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
-import { request } from "node:https";
+import { createServer as createTlsServer, request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
@@ -166,6 +166,11 @@ it("serves the HTTP API through nginx with the guide's configuration", {
     }
     assert.equal((await nextPut(await open("GET /v1/watch/flag", resume))).data.value, "after");
 
+    const deno = { "user-agent": "Deno/2.8.0" };
+    const streamed = { ...deno, "transfer-encoding": "chunked" };
+    assert.equal((await send("PUT /v1/kv/flag", { headers: deno, body: "x" })).status, 400);
+    assert.equal((await send("PUT /v1/kv/flag", { headers: streamed, body: "x" })).status, 200);
+
     await Promise.all(nodes.map((node) => node.kill()));
     assert.equal((await send("GET /v1/watch/flag", resume)).status, 502);
     const eventSource = { headers: { accept: "text/event-stream" } };
@@ -173,6 +178,57 @@ it("serves the HTTP API through nginx with the guide's configuration", {
     assert.deepEqual([status, headers["content-type"]], [200, "text/event-stream"]);
   } finally {
     await Promise.all([nginx, ...nodes].map((one) => one.kill()));
+    rmSync(folder, { recursive: true });
+  }
+});
+
+it("resends only reads and writes with an Idempotency-Key through nginx", {
+  skip: needsTool("nginx"),
+  timeout: TEST_TIMEOUT_MS,
+}, async () => {
+  const folder = mkdtempSync(join(tmpdir(), "raft-nginx-"));
+  const ports = await findFreePorts(4);
+  const authority = await TestAuthority.create();
+  const site = await authority.issue({ name: HOST, hosts: [HOST], isForServers: true });
+  writeFileSync(join(folder, "ca.crt"), site.ca);
+  writeFileSync(join(folder, "site.crt"), site.certificate);
+  writeFileSync(join(folder, "site.key"), site.key);
+  /** The first node to receive a request crashes. The third node is not running. */
+  let receivedKeys: unknown[] = [];
+  const nodes = ports.slice(0, 2).map((port) =>
+    createTlsServer({ cert: site.certificate, key: site.key }, ({ socket, headers }, response) => {
+      if (receivedKeys.push(headers["idempotency-key"]) === 1) socket.destroy();
+      else response.end();
+    }).listen(port, "127.0.0.1")
+  );
+
+  /** Uses a new nginx, which has not yet seen any node fail. */
+  async function send(method: string, headers = {}): Promise<unknown[]> {
+    receivedKeys = [];
+    const nginx = startNginx(
+      folder,
+      [ports[2]!, ports[0]!, ports[1]!, ports[3]!],
+      "ops/nginx_api.conf",
+    );
+    const to = { host: "127.0.0.1", port: ports[3], agent: false, ca: site.ca, servername: HOST };
+    const look = () =>
+      once(request({ ...to, method, headers, path: "/v1/kv/a" }).end(), "response")
+        .then(([response]) => response.resume().statusCode, () => null);
+    try {
+      return [await eventually({ what: "nginx", look }), receivedKeys];
+    } finally {
+      await nginx.kill();
+    }
+  }
+
+  try {
+    for (const method of ["PUT", "DELETE", "POST"]) {
+      assert.deepEqual(await send(method), [502, [undefined]], method);
+    }
+    assert.deepEqual(await send("GET"), [200, [undefined, undefined]]);
+    assert.deepEqual(await send("PUT", { "idempotency-key": "k" }), [200, ["k", "k"]]);
+  } finally {
+    for (const node of nodes) node.close();
     rmSync(folder, { recursive: true });
   }
 });

@@ -18,6 +18,7 @@ import { cursorToPipeline, toCursorResponse } from "../../stores/sql/protocol/cu
 import { IN_TRANSACTION } from "../../stores/sql/protocol/baton.ts";
 import { failureResponse } from "../../stores/sql/protocol/failure_response.ts";
 import { isLeaseCall } from "../../stores/sql/protocol/lease_call.ts";
+import { mayWrite } from "../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
 import { withLeaseReads } from "./lease_reads.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
@@ -33,7 +34,7 @@ const CONSISTENCY_PREFIX = /^\/(stale|lease)\/+/;
  * @throws {Problem} If there is no such route, or the body is not valid for it.
  */
 export async function serveHrana(
-  { method, path, body, signal, abortIfHalfClosed }: SqlRequest,
+  { method, path, body, signal, abortIfHalfClosed, writeRefusal }: SqlRequest,
   sender: CallSender,
   staleMaxAgeMs?: number,
 ): Promise<SqlResponse> {
@@ -57,6 +58,7 @@ export async function serveHrana(
   if (call === null || hasMarker(call)) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
+  if (writeRefusal && mayWrite(call)) throw writeRefusal;
   let reply = await deliverCall(sender, call, signal);
   const failure = decodeFailure(reply);
   // A client that may have disconnected must not be left with an open transaction.

@@ -133,6 +133,23 @@ describe("the SQL store's routes", () => {
     },
   );
 
+  it("refuse only the writes of a request that may be sent again", { skip }, async () => {
+    const reads = ["BEGIN", "SAVEPOINT a", "SELECT 1", "RELEASE a", "COMMIT"].map((sql) =>
+      execute(sql)
+    );
+    const writes = [
+      [execute("INSERT INTO t VALUES (1)")],
+      [execute("BEGIN"), execute("WITH a AS (SELECT 1) DELETE FROM t")],
+      [{ type: "sequence", sql: "SELECT 1; DELETE FROM t" }],
+    ];
+    for (const headers of [{ "idempotency-key": "once" }, { "user-agent": "Deno/2.8.0" }]) {
+      const post = (requests: readonly object[]) =>
+        send(PIPELINE, { body: JSON.stringify({ requests: [...requests, CLOSE] }), headers });
+      assert.equal(codeOf((await post(reads)).json), "ok");
+      for (const requests of writes) await assertError(post(requests), [400, "BAD_REQUEST"]);
+    }
+  });
+
   it("apply the caller's role through every node", { skip }, async () => {
     const pages = new Uint8Array(0);
     const empty = encodeImport({ importId: 1, firstPage: 1, pageCount: 1, replaces: true, pages });

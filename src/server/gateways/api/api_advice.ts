@@ -24,3 +24,8 @@ export const NO_CUSTOM_MACHINE_FIX =
 export const DENIED_FIX = "see raft help access";
 
 export const LEASE_FIX = "grant a new lease: POST /v1/leases?ttl=10s";
+
+export const SQL_KEY_FIX: readonly string[] = [
+  "remove the header, and insert the key into a UNIQUE column in the same transaction",
+  "if nginx adds the header, replace its configuration with the current ops/nginx_api.conf",
+];

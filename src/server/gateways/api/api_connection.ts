@@ -19,7 +19,6 @@ import type { Port } from "../../node/port/port.ts";
 import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
 import { Http1Exchange } from "../http/http1/http1_exchange.ts";
-import { warnIfUnprotected } from "../http/http1/resending_clients.ts";
 import { STARTING } from "../probe_pages.ts";
 import { ACCEPT_TOKENS_FIX, SEND_TOKEN_FIX, TLS_FIX } from "./api_advice.ts";
 import type { TokenClaims } from "./bearer_token.ts";
@@ -201,9 +200,6 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       if (isStarting || refusal?.code === "overloaded") {
         return void this.#rejectSql(exchange, sqlRoutes!, refusal);
       }
-      // The SQL routes ignore an idempotency key.
-      const hasKey = !isSql && exchange.header("idempotency-key") !== null;
-      if (this.#served !== null && !hasKey) warnIfUnprotected(exchange, this.#served.host.logger);
       const handled = hasToken
         ? this.#handleWithToken(exchange, header.replace(BEARER, ""))
         : handleRequest(exchange, this.#context);

@@ -16,6 +16,7 @@ import type {
 } from "../../../core/wire/messages/client_messages.ts";
 import type { ResponseBody } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
+import { RESENDING_DENO_FIX } from "../http/http1/resending_clients.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { invalidRequest, type ProblemCode } from "./problems.ts";
 import { parseIdempotencyKey } from "./request_text.ts";
@@ -49,6 +50,8 @@ export interface RouteCall<Parameters = unknown, Headers = unknown> {
   readonly exchange: Http1Exchange;
   /** The handler may add response headers, with names in lower case. */
   readonly responseHeaders: Record<string, string>;
+  /** The reason to refuse a write that has no `Idempotency-Key`, or null. */
+  readonly unkeyedWriteRefusal: string | null;
 }
 
 export interface Reply {
@@ -159,6 +162,10 @@ export async function sendCommand(
   command: Uint8Array,
 ): Promise<ProposalOutcome> {
   const key = call.headers["Idempotency-Key"];
+  if (key === undefined && call.unkeyedWriteRefusal !== null) {
+    const keyFix = "send a unique Idempotency-Key with each write";
+    throw invalidRequest(call.unkeyedWriteRefusal, keyFix, RESENDING_DENO_FIX);
+  }
   const outcome = await call.cluster.propose(
     command,
     key === undefined ? null : parseIdempotencyKey(key),

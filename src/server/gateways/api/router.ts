@@ -8,7 +8,8 @@ import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import type { ClusterId } from "../../../base/types.ts";
 import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
-import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
+import { RESENDING_DENO_FIX, resendRefusal } from "../http/http1/resending_clients.ts";
+import { NO_CUSTOM_MACHINE_FIX, SQL_KEY_FIX } from "./api_advice.ts";
 import { browserRequestProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
@@ -98,6 +99,7 @@ export async function handleRequest(
         clientName: cluster.clientName,
         signal: exchange.signal,
         abortIfHalfClosed: () => exchange.abortIfHalfClosed(),
+        writeRefusal: sqlWriteRefusal(exchange),
       };
       const reply = await context.sqlRoutes(request, {
         call: (call, signal) => cluster.call(call, signal),
@@ -121,6 +123,10 @@ export async function handleRequest(
       clock: context.clock,
       exchange,
       responseHeaders,
+      // A route that takes no key is safe to repeat.
+      unkeyedWriteRefusal: "Idempotency-Key" in found.headers.shape
+        ? resendRefusal(exchange)
+        : null,
     });
     if (reply !== null) exchange.respond(reply.status, reply.contentType, reply.body);
   } catch (error) {
@@ -145,6 +151,19 @@ export async function handleRequest(
     if (isSql) return exchange.respond(problem.status, JSON_MEDIA, sqlErrorResponse(problem).body);
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
   }
+}
+
+/** SQL has no request ids, so a request that is sent again would be applied again. */
+function sqlWriteRefusal(exchange: Http1Exchange): Problem | null {
+  if (exchange.header("idempotency-key") !== null) {
+    return invalidRequest(
+      "Cannot accept a SQL write with the header Idempotency-Key, because a retry would be applied " +
+        "again",
+      ...SQL_KEY_FIX,
+    );
+  }
+  const reason = resendRefusal(exchange);
+  return reason === null ? null : invalidRequest(reason, RESENDING_DENO_FIX);
 }
 
 function inChunks(body: string | Uint8Array): string | Uint8Array | Uint8Array[] {

@@ -20,6 +20,8 @@ export interface SqlRequest {
   readonly signal?: AbortSignal | undefined;
   /** Aborts `signal` at once if the client may have gone. */
   readonly abortIfHalfClosed?: () => void;
+  /** If set, only a request that writes nothing may run. Any other fails with this problem. */
+  readonly writeRefusal?: Problem | null;
 }
 
 export interface SqlResponse {

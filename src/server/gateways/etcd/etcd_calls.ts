@@ -21,6 +21,8 @@ interface Call<Request, Response> {
 export interface UnaryCall<Request = unknown, Response = unknown> extends Call<Request, Response> {
   /** True if the call waits for other clients, as a lock does, and so may block indefinitely. */
   readonly isLongLived?: boolean;
+  /** True if a repetition of the request could change the data again. Default: false. */
+  isUnsafeToRepeat?(request: Request): boolean;
   /**
    * A fast path that must produce the same value as the generic decoder, or null for an uncommon
    * request.

@@ -25,7 +25,6 @@ import { hostHeaderProblem } from "../http/host_header.ts";
 import { HOST_FIX } from "../http/http_advice.ts";
 import type { BufferHolder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
-import { warnIfUnprotected } from "../http/http1/resending_clients.ts";
 import { type EtcdError, etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
 import { handleGrpc } from "./protocols/grpc_calls.ts";
@@ -126,7 +125,6 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
     // The pages for health and metrics have no data, and probes must reach a joining node.
     const error = exchange.method === "POST" ? this.#admissionError(exchange.client) : null;
     if (error !== null) return sendError(exchange, error);
-    warnIfUnprotected(exchange, this.#gateway.logger);
     const metrics = () => this.#gateway.metrics();
     handleHttp(exchange, { ...this.#ensureCallContext(exchange.client), metrics });
   }

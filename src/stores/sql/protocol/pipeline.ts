@@ -135,6 +135,29 @@ export function everyText(statements: readonly string[], test: (sql: string) => 
   return (statements.length > 1 ? [...new Set(statements)] : statements).every(test);
 }
 
+/**
+ * False only if no statement of the call writes. Unlike `mayCommit`, it is true for a write within a
+ * transaction, and false for the `COMMIT` that ends one.
+ */
+export function mayWrite(call: Uint8Array): boolean {
+  const parsed = parsePipeline(call);
+  if (parsed === null) return true;
+  const texts: string[] = [];
+  let hasScript = false;
+  forEachStatement(parsed.requests, (sql, step) => {
+    hasScript ||= step === null;
+    texts.push(sql);
+  });
+  // Within a transaction, drivers refer to the texts that they have sent in its earlier calls.
+  const isInTransaction = parsed.baton?.endsWith(IN_TRANSACTION) === true;
+  return hasScript || !everyText(texts, (sql) => {
+    if (sql === "") return isInTransaction;
+    const head = classifyHead(sql);
+    const isControl = head !== "read" && head !== "write" && head !== "other";
+    return isControl || /^\s*release\s/i.test(sql) || onlyReads(sql);
+  });
+}
+
 /** False only if the call certainly commits no change. */
 export function mayCommit(call: Uint8Array): boolean {
   const pipeline = readPipeline(call);

@@ -13,6 +13,7 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { fromJson, jsonChunks, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { type HttpExchange, type HttpResponse, type Tally, TEXT_TYPE } from "../../http/calls.ts";
+import { RESENDING_DENO_FIX, resendRefusal } from "../../http/http1/resending_clients.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
   CallContext,
@@ -26,7 +27,7 @@ import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_erro
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { HEALTH_PAGES } from "./health_pages.ts";
 import { PromisedReply } from "./promised_reply.ts";
-import { toEtcdError } from "../cluster/refusal.ts";
+import { invalidError, toEtcdError } from "../cluster/refusal.ts";
 
 /** Clients written for etcd 3.3 use the `/v3beta/` prefix. */
 const PREFIXES = ["/v3/", "/v3beta/"];
@@ -113,6 +114,17 @@ async function readRequest<Request>(
   }
 }
 
+/** etcd's API has no request ids, so a write that is sent again would be applied again. */
+function checkIsSentOnce(exchange: HttpExchange): void {
+  if (exchange.header("idempotency-key") !== null) {
+    throw invalidError(
+      "the header Idempotency-Key is not supported: remove it, and compare a revision instead",
+    );
+  }
+  const reason = resendRefusal(exchange);
+  if (reason !== null) throw invalidError(`${reason}: ${RESENDING_DENO_FIX}`);
+}
+
 export function sendError(exchange: HttpExchange, { status, message }: EtcdError): void {
   const body = JSON.stringify({ error: message, message, code: status });
   exchange.respond(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
@@ -142,6 +154,7 @@ async function handleUnary(
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
   try {
     const request = await readRequest(exchange, call.request);
+    if (call.isUnsafeToRepeat?.(request)) checkIsSentOnce(exchange);
     const response = await reply.run(client, request);
     const text = await encodeChunks(jsonChunks(call.response, response), client.node.clock);
     exchange.respond(200, JSON_TYPE, text);

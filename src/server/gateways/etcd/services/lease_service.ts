@@ -47,6 +47,7 @@ export const LEASE_CALLS: EtcdCalls = {
       request: LeaseGrantRequest,
       response: LeaseGrantResponse,
       json: ["lease/grant"],
+      isUnsafeToRepeat: () => true,
       handle: grant,
     }),
     "etcdserverpb.Lease/LeaseRevoke": unary({

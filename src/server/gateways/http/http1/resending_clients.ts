@@ -5,7 +5,6 @@
  *
  * @module
  */
-import type { Logger } from "../../../../core/observability/logger.ts";
 import type { HttpExchange } from "../calls.ts";
 
 const RUNTIME = /^(Bun|Deno)\/(\d+)\.(\d+)\.(\d+)/;
@@ -15,11 +14,8 @@ type Version = readonly [major: number, minor: number, patch: number];
 const FIRST_SAFE_BUN: Version = [1, 3, 14];
 /** No later Deno is known to be safe. */
 const FIRST_RESENDING_DENO: Version = [2, 7, 6];
-/** Earlier versions also resend on a new connection, which the node cannot prevent. */
+/** Earlier versions also resend on a new connection, so the node refuses their writes. */
 const FIRST_PROTECTED_DENO: Version = [2, 9, 6];
-
-/** Each node has one logger, which its ports share. */
-const warnedLoggers = new WeakSet<Logger>();
 
 /** True if the client is a version of Bun or Deno that may resend a POST request by itself. */
 export function resendsPosts(userAgent: string = ""): boolean {
@@ -30,23 +26,25 @@ export function resendsPosts(userAgent: string = ""): boolean {
 }
 
 /**
- * Warns if a POST request comes from a version of Deno that can cause a write to be applied twice.
- * Call this for a request that no idempotency key protects. Each node warns only once.
+ * Returns the reason to refuse a write without an idempotency key, or null. Some versions of Deno
+ * resend a request even on a new connection, unless its body is streamed.
  */
-export function warnIfUnprotected(exchange: HttpExchange, logger: Logger): void {
-  if (exchange.method !== "POST") return;
+export function resendRefusal(exchange: HttpExchange): string | null {
   const runtime = parseRuntime(exchange.header("user-agent") ?? "");
-  if (runtime?.name !== "Deno" || warnedLoggers.has(logger)) return;
+  if (runtime?.name !== "Deno" || exchange.header("transfer-encoding") !== null) return null;
   const { version } = runtime;
-  if (isBefore(version, FIRST_RESENDING_DENO) || !isBefore(version, FIRST_PROTECTED_DENO)) return;
-  warnedLoggers.add(logger);
-  logger.warn("A client's version of Deno resends requests, so a write can be applied twice", {
-    event: "client_resends_writes",
-    address: exchange.client.remoteAddress,
-    version: version.join("."),
-    fix: `upgrade the client to Deno ${FIRST_PROTECTED_DENO.join(".")} or later`,
-  });
+  if (isBefore(version, FIRST_RESENDING_DENO) || !isBefore(version, FIRST_PROTECTED_DENO)) {
+    return null;
+  }
+  return `Cannot accept a write from Deno ${
+    version.join(".")
+  }, which resends requests by itself, ` +
+    "so the write could be applied twice";
 }
+
+export const RESENDING_DENO_FIX: string = `upgrade the client to Deno ${
+  FIRST_PROTECTED_DENO.join(".")
+} or later, or send the body as a stream`;
 
 function parseRuntime(userAgent: string): { name: string; version: Version } | null {
   const match = RUNTIME.exec(userAgent);
