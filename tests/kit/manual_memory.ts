@@ -9,7 +9,6 @@ export class ManualMemory implements MemoryGauge {
   liveBytes: () => number = () => 0;
   garbageBytes = 0;
   otherProcessBytes = 0;
-  hasSwap = false;
   readCount = 0;
 
   constructor(limitBytes: number) {
@@ -18,8 +17,8 @@ export class ManualMemory implements MemoryGauge {
 
   read(): MemoryReading {
     this.readCount += 1;
-    const { limitBytes, hasSwap } = this;
-    return { limitBytes, usedBytes: this.ownBytes() + this.otherProcessBytes, hasSwap };
+    const { limitBytes } = this;
+    return { limitBytes, usedBytes: this.ownBytes() + this.otherProcessBytes };
   }
 
   ownBytes(): number {

@@ -44,12 +44,10 @@ export interface MemoryGauge {
 
 /** One measurement of a {@linkcode MemoryGauge}. */
 export interface MemoryReading {
-  /** The lowest limit that applies to this process. */
+  /** The limit with the least free memory among those of this process, including usable swap. */
   readonly limitBytes: number;
-  /** The memory of all processes that share the limit, without the page cache. */
+  /** The memory of all processes that share the limit, with swap and without the page cache. */
   readonly usedBytes: number;
-  /** True if the processes may use swap space. The limit then ends no process. */
-  readonly hasSwap: boolean;
 }
 
 /** The subset of `Runtime` for code that only opens outbound connections, such as a client. */

@@ -8,13 +8,13 @@ import type { MemoryReading } from "./runtime.ts";
 
 /**
  * Returns the free memory outside the reserve, which is negative inside it. Returns Infinity if the
- * limit is unknown or cannot end a process. The watchdog in script_host.ts has the same formula.
+ * limit is unknown.
  */
 export function spareMemoryBytes(
   reading: MemoryReading | null | undefined,
   { share, bytesMin, bytesMax }: MemoryReserve,
 ): number {
-  if (!reading || reading.hasSwap) return Infinity;
+  if (!reading) return Infinity;
   const { limitBytes, usedBytes } = reading;
   const reserveBytes = Math.min(Math.max(share * limitBytes, bytesMin), bytesMax);
   return limitBytes - reserveBytes - usedBytes;

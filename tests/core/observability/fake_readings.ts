@@ -55,7 +55,7 @@ export function nodeReadings(
     quota: { usedBytes: 5, quotaBytes: 100, fullness: 0 },
     limitRefusals: { ...NO_REFUSALS, quota: 3 },
     deniedRequests: 2,
-    memory: { limitBytes: 2 ** 30, usedBytes: 2 ** 26, hasSwap: false },
+    memory: { limitBytes: 2 ** 30, usedBytes: 2 ** 26 },
     keys: 8,
     leases: 9,
     watches: { count: 10, toldCount: 11, liveSql: { unhintedChangeCount: 18 } },

@@ -148,11 +148,10 @@ describe("A leader near its memory limit", () => {
     assert.deepEqual(await world.findings(), []);
   });
 
-  it("only reports the shortage if other processes cause it, or if there is swap", async () => {
-    for (const hasSwap of [false, true]) {
+  it("only reports the shortage if other processes cause it", async () => {
+    {
       const { world, fill, memory } = await MemoryWorld.open();
-      if (hasSwap) Object.assign(memory, { hasSwap, liveBytes: () => 50 * MIB });
-      else memory.otherProcessBytes = 45 * MIB;
+      memory.otherProcessBytes = 45 * MIB;
       assert.equal(await fill(), 24);
       assert.deepEqual(await world.findings(), [["memory_low", "info", false]]);
     }

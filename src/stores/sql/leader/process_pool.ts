@@ -40,6 +40,8 @@ const START_RETRY_MS = 5_000;
 const PRIVATE_PROCESSES_MAX = 8;
 /** The memory of a process that runs ordinary statements. */
 const PROCESS_BYTES = 48 * 1024 * 1024;
+/** The memory of a process that has only started. Its watchdog limits the growth. */
+const NEW_PROCESS_BYTES = 16 * 1024 * 1024;
 /** After a read has run this long, a read that must run alone no longer holds up the others. */
 const LONG_READ_MS = 2_000;
 const GAUGED_BODY_BYTES = 1024 * 1024;
@@ -128,7 +130,9 @@ export class ProcessPool {
   canAddReader(purpose: ReaderPurpose): boolean {
     const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
     const count = this.#withPurpose(purpose).length;
-    return count < readers && (count === 0 || this.#hasMemoryForProcess);
+    // Without a second reader, a small read would wait for the end of a long one.
+    const processBytes = purpose === "reads" && count === 1 ? NEW_PROCESS_BYTES : PROCESS_BYTES;
+    return count < readers && (count === 0 || this.#fitsProcess(processBytes));
   }
 
   /** True if reads wait because of the memory limit. */
@@ -211,9 +215,13 @@ export class ProcessPool {
   }
 
   get #hasMemoryForProcess(): boolean {
+    return this.#fitsProcess(PROCESS_BYTES);
+  }
+
+  #fitsProcess(processBytes: number): boolean {
     // A process that has not reported yet has still to allocate its memory.
     const startingCount = [...this.workers].filter(({ hasReported }) => !hasReported).length;
-    return this.#spareBytes >= (1 + startingCount) * PROCESS_BYTES;
+    return this.#spareBytes >= (1 + startingCount) * processBytes;
   }
 
   get #spareBytes(): number {

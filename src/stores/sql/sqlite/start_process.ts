@@ -11,14 +11,11 @@ import {
   missingRuntime,
   startScript,
 } from "../../../base/runtime/shared/process/script_process.ts";
-import {
-  type MemoryFigures,
-  systemMemory,
-} from "../../../base/runtime/shared/process/system_memory.ts";
+import { systemMemory } from "../../../base/runtime/shared/process/system_memory.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
-import { program } from "./generated/child_program.ts";
+import { program, watchdog } from "./generated/child_program.ts";
 import { openNative } from "./open_native.ts";
 
 /**
@@ -55,14 +52,15 @@ export function startSqliteProcess(
   listener: SqlProcessListener,
   extensions: readonly string[] = [],
   quotedStrings: QuotedStrings = "refuse",
-  memory: MemoryFigures | null | undefined = systemMemory()?.figures(),
+  systemRoot: string | undefined = systemMemory() && "/",
 ): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
     args: [quotedStrings, ...extensions],
-    memory,
+    watchdog,
+    systemRoot,
     onData: (chunk) => reader.push(chunk, false),
     onExit: (reason) => listener.exited(reason),
   });

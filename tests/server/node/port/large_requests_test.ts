@@ -106,12 +106,6 @@ describe("LargeRequests", () => {
     pass(15_000);
     assert.deepEqual([all[2]!.state, reports.rejectionCounts.memory], ["rejected", 1]);
   });
-
-  it("never delays a request if the node may use swap", () => {
-    const { enqueue, memory } = sqlNode(256, 250);
-    memory.hasSwap = true;
-    assert.equal(statesOf([enqueue(), enqueue()]), "running,running");
-  });
 });
 
 describe("A large request", () => {

@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
-import type { MemoryFigures } from "../../../../src/base/runtime/shared/process/system_memory.ts";
 import type {
   RunTask,
   SqlProcess,
@@ -40,14 +39,14 @@ export class Child {
   /** Like the leader, `run` continues a stream with the state of its last report. */
   readonly #lastReports = new Map<number, SqlReport>();
 
-  constructor(path: string, quotedStrings?: QuotedStrings, memory?: MemoryFigures) {
+  constructor(path: string, quotedStrings?: QuotedStrings, systemRoot?: string) {
     let resolve: (reason: string) => void;
     this.exited = new Promise((settle) => resolve = settle);
     const listener: SqlProcessListener = {
       reported: (report) => this.#waiting.shift()!(report),
       exited: (reason) => [resolve, ...this.#waiting].forEach((notify) => notify(reason)),
     };
-    this.process = startSqliteProcess(path, listener, [], quotedStrings, memory);
+    this.process = startSqliteProcess(path, listener, [], quotedStrings, systemRoot);
   }
 
   async send(task: SqlTask): Promise<Reply> {

@@ -1,6 +1,6 @@
 /** A real SQLite process, whose watchdog reads the limit and the use from files of the test. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { exceededLimitOf } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
 import { MIB } from "../../../kit/manual_memory.ts";
@@ -13,20 +13,19 @@ const SLOW = `${NUMBERS} SELECT count(*) FROM n`;
 const GROWING = `${NUMBERS} SELECT length(group_concat(hex(zeroblob(100)), '')) FROM n`;
 
 /** Runs a test with a process in a group that uses 250 of 256 MiB. */
-function inReserve(test: (child: Child, setLimit: (bytes: number) => void) => Promise<void>) {
+function inReserve(test: (child: Child, setUse: (bytes: number) => void) => Promise<void>) {
   return withChild(async (_, { path }) => {
-    const figureOf = (name: string) => ({
-      path: `${path}.${name}`,
-      pattern: "(\\d+)",
-      unitBytes: 1,
-    });
-    const [limit, used] = [figureOf("limit"), figureOf("used")];
-    const setLimit = (bytes: number) => writeFileSync(limit.path, String(bytes));
-    setLimit(256 * MIB);
-    writeFileSync(used.path, String(250 * MIB));
-    const child = new Child(path, "guard", { limit, used });
+    const root = `${path}.root`;
+    const group = `${root}/sys/fs/cgroup`;
+    for (const folder of [group, `${root}/proc/self`]) mkdirSync(folder, { recursive: true });
+    symlinkSync("/proc/self/status", `${root}/proc/self/status`);
+    writeFileSync(`${root}/proc/meminfo`, "MemTotal: 4194304 kB\nAnonPages: 0 kB\n");
+    writeFileSync(`${group}/memory.max`, String(256 * MIB));
+    const setUse = (bytes: number) => writeFileSync(`${group}/memory.stat`, `anon ${bytes}\n`);
+    setUse(250 * MIB);
+    const child = new Child(path, "guard", root);
     try {
-      await test(child, setLimit);
+      await test(child, setUse);
     } finally {
       child.process.kill();
       await child.exited;
@@ -48,14 +47,14 @@ describe("The watchdog of a SQLite process", () => {
   );
 
   it(
-    "sees a raised limit, and does not blame a statement for the growth of an earlier one",
+    "sees freed memory, and does not blame a statement for the growth of an earlier one",
     { skip },
-    inReserve(async (child, setLimit) => {
+    inReserve(async (child, setUse) => {
       await child.expect([[SLOW, "300000"]]);
-      setLimit(1024 * MIB);
+      setUse(50 * MIB);
       await child.expect([[GROWING, "60000000"]]);
       await child.expect([[SLOW, "300000"]]);
-      setLimit(256 * MIB);
+      setUse(250 * MIB);
       await child.expect([[SLOW, "300000"]]);
     }),
   );

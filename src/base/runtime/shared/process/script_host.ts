@@ -7,7 +7,6 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { Worker } from "node:worker_threads";
-import { MEMORY_SHORTAGE } from "./memory_shortage.ts";
 
 const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
@@ -27,62 +26,15 @@ let garbageBytes = 0;
  */
 const flags = new Int32Array(new SharedArrayBuffer(12));
 
-/** A process that has grown less during its current task is not the cause of a memory shortage. */
-const GROWTH_BYTES_MIN = 16 * 1024 * 1024;
-/** With less spare memory, the watchdog checks more often. A statement can allocate 1 MiB per ms. */
-const NEAR_BYTES = 256 * 1024 * 1024;
-const CHECK_MS = { far: 20, near: 4 };
-/** The watchdog reads the group's memory at this interval, unless this process has grown. */
-const GROUP_CHECK_MS = 1_000;
-
-/**
- * Runs on its own thread, because native code can block the main thread indefinitely. A figure that
- * cannot be read is NaN, and then ends no process.
- */
-const WATCHDOG = `
-  const { flags, parent, bytesMax, message, memory } = require("node:worker_threads").workerData;
-  const fs = require("node:fs");
-  function bytesOf({ path, pattern, unitBytes }) {
-    try {
-      return unitBytes * Number(new RegExp(pattern, "m").exec(fs.readFileSync(path, "utf8"))[1]);
-    } catch {
-      return NaN;
-    }
-  }
-  let task = 0, ownBytes = Infinity, startBytes = Infinity;
-  let limitBytes = NaN, spareBytes = NaN, groupAtMs = -Infinity;
-  function mustYield() {
-    const previousTask = task;
-    task = Atomics.load(flags, 2);
-    // The previous measurement is the last one before the start of a new task.
-    if (task !== previousTask) startBytes = ownBytes;
-    ownBytes = bytesOf(memory.own);
-    const isIdle = Atomics.load(flags, 0) === 0;
-    if (isIdle || ownBytes < startBytes) startBytes = ownBytes;
-    const hasGrown = ownBytes - startBytes >= ${GROWTH_BYTES_MIN};
-    if (!hasGrown && performance.now() - groupAtMs < ${GROUP_CHECK_MS}) return false;
-    groupAtMs = performance.now();
-    limitBytes = bytesOf(memory.limit);
-    const { share, bytesMin, bytesMax } = memory.reserve;
-    const reserveBytes = Math.min(Math.max(share * limitBytes, bytesMin), bytesMax);
-    spareBytes = limitBytes - reserveBytes - bytesOf(memory.used);
-    return hasGrown && spareBytes < 0 && task === Atomics.load(flags, 2);
-  }
-  function reasonToEnd() {
-    if (process.ppid !== parent || process.memoryUsage.rss() > bytesMax) return message;
-    if (memory === null || !mustYield()) return null;
-    return "${MEMORY_SHORTAGE}" + limitBytes;
-  }
-  try {
-    let reason;
-    while ((reason = reasonToEnd()) === null) {
-      Atomics.wait(flags, 0, 0);
-      Atomics.wait(flags, 1, 0, spareBytes < ${NEAR_BYTES} ? ${CHECK_MS.near} : ${CHECK_MS.far});
-    }
-    fs.writeSync(2, reason);
-  } finally {
-    process.kill(process.pid, "SIGKILL");
-  }`;
+/** The input of script_watchdog.ts. */
+export interface WatchdogData {
+  readonly flags: Int32Array;
+  readonly parent: number;
+  readonly bytesMax: number;
+  readonly message: string;
+  /** See `ScriptOptions`. */
+  readonly systemRoot: string | undefined;
+}
 
 /** Writes `reason` to standard error, where the parent receives it, and kills this process. */
 export function abort(reason: unknown): never {
@@ -106,9 +58,9 @@ export function guardProcess(bytesMax: number, message: string): void {
   for (const event of ["exit", "uncaughtException", "unhandledRejection"]) process.on(event, abort);
   // A terminal or a service manager signals all processes, but the parent needs time to shut down.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
-  const memory: unknown = JSON.parse(process.env["SCRIPT_MEMORY"] ?? "null");
-  const workerData = { flags, parent, bytesMax, message, memory };
-  new Worker(WATCHDOG, { eval: true, workerData }).on("error", abort);
+  const systemRoot = process.env["SCRIPT_SYSTEM_ROOT"];
+  const workerData: WatchdogData = { flags, parent, bytesMax, message, systemRoot };
+  new Worker(process.env["SCRIPT_WATCHDOG"]!, { eval: true, workerData }).on("error", abort);
 }
 
 /** Makes the watchdog measure the growth of this process from here. */

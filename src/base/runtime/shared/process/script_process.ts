@@ -5,11 +5,9 @@
  * @module
  */
 import { joinBytes, plainBytes } from "../../../bytes.ts";
-import { WORK_RESERVE } from "../../../limits.ts";
 import { orElse } from "../../../or_else.ts";
 import { childProcess, fs, paths } from "../../lazy_builtins.ts";
 import { isWindows } from "../../platform.ts";
-import { type MemoryFigures, OWN_MEMORY } from "./system_memory.ts";
 
 export interface ScriptOptions {
   /** Identifies the process in the output of `ps`. */
@@ -17,8 +15,10 @@ export interface ScriptOptions {
   /** The file that the script works on. Its folder is the working and the temporary directory. */
   readonly file: string;
   readonly args: readonly string[];
-  /** The memory limit that the script's watchdog enforces. Default: none. */
-  readonly memory?: MemoryFigures | null | undefined;
+  /** The bundle of script_watchdog.ts. A script that calls `guardProcess` needs it. */
+  readonly watchdog?: string;
+  /** The folder that contains `proc` and `sys`. Without it, the watchdog ignores the node's limit. */
+  readonly systemRoot?: string | undefined;
   /** The caller may keep the chunk. */
   onData(chunk: Uint8Array): void;
   /** Called once, after the last chunk. After a bus error, the reason is `SIGBUS` everywhere. */
@@ -121,9 +121,6 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const [program, ...args] = evalCommand();
   const file = paths.resolve(options.file);
   const inherited = INHERITED.map((name) => [name, process.env[name]]).filter(([, value]) => value);
-  const memory = options.memory
-    ? { ...options.memory, own: OWN_MEMORY, reserve: WORK_RESERVE }
-    : null;
   const child = childProcess.spawn(program, [...args, "eval(process.env.SCRIPT)", options.name], {
     cwd: paths.dirname(file),
     stdio: INPUT === 0 ? "pipe" : ["ignore", "ignore", "pipe", "pipe", "pipe"],
@@ -135,7 +132,8 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
       SCRIPT_ARGS: JSON.stringify(options.args),
       SCRIPT_PIPES: JSON.stringify([INPUT, OUTPUT]),
       SCRIPT_PARENT: String(process.pid),
-      SCRIPT_MEMORY: JSON.stringify(memory),
+      ...options.watchdog && { SCRIPT_WATCHDOG: options.watchdog },
+      ...options.systemRoot && { SCRIPT_SYSTEM_ROOT: options.systemRoot },
       TMPDIR: paths.dirname(file),
       // Windows ignores `TMPDIR`.
       TMP: paths.dirname(file),

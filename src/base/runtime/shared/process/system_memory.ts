@@ -1,9 +1,11 @@
 /**
- * The `MemoryGauge` for Linux. It measures the control group with the lowest limit, among the group
- * of this process and its ancestors. If no group has a limit, it measures the machine.
+ * The `MemoryGauge` for Linux. Several limits can apply to a process: that of its control group,
+ * those of the group's ancestors, and the size of the machine. The gauge reports the one with the
+ * least free memory.
  *
- * Only anonymous memory counts, because the kernel can reclaim the page cache. The figure includes
- * child processes, and commands that an operator runs in the same container.
+ * The use includes all processes that share the limit, and files in a tmpfs. It excludes the page
+ * cache, which the kernel can reclaim. Usable swap counts towards the limit, and used swap towards
+ * the use.
  *
  * @module
  */
@@ -12,143 +14,189 @@ import { fs } from "../../lazy_builtins.ts";
 import type { MemoryGauge, MemoryReading } from "../../runtime.ts";
 import { collectGarbage } from "./collect_garbage.ts";
 
-/** The limit is read again after this time, because an operator can change it. */
+/** The limits are read again after this time, because an operator can change them. */
 const LIMIT_CACHE_MS = 1_000;
 const USE_CACHE_MS = 10;
 
-/** The location of a size in a file of the kernel. It is plain data, which a child process can use. */
-export interface Figure {
-  readonly path: string;
-  /** A regular expression for one line. Its first group is the number. */
-  readonly pattern: string;
-  readonly unitBytes: number;
-}
+const MEMINFO = "/proc/meminfo";
+/** The fields of `MEMINFO`, apart from `AnonPages`, whose memory the kernel cannot reclaim. */
+const UNRECLAIMABLE_FIELDS = ["Shmem", "Hugetlb", "SUnreclaim", "KernelStack", "PageTables"];
+/** The kernel ends a process while about this much of the machine appears in none of those fields. */
+const UNLISTED_BYTES = 32 * 1024 * 1024;
 
-/** The figures of a control group or of the machine. */
-export interface MemoryFigures {
-  readonly limit: Figure;
-  readonly used: Figure;
-}
-
-interface Group extends MemoryFigures {
+interface Limit {
   readonly limitBytes: number;
-  readonly hasSwap: boolean;
-}
-
-/** The names that differ between the two versions of control groups. */
-const VERSION_1 = {
-  root: "/sys/fs/cgroup/memory",
-  limitFile: "memory.limit_in_bytes",
-  usedField: "total_rss",
-  // This limit applies to the sum of memory and swap.
-  swapFile: "memory.memsw.limit_in_bytes",
-};
-const VERSION_2 = {
-  root: "/sys/fs/cgroup",
-  limitFile: "memory.max",
-  usedField: "anon",
-  swapFile: "memory.swap.max",
-};
-
-const MACHINE: MemoryFigures = {
-  limit: procFigure("/proc/meminfo", "MemTotal"),
-  used: procFigure("/proc/meminfo", "AnonPages"),
-};
-const SWAP = procFigure("/proc/meminfo", "SwapTotal");
-export const OWN_MEMORY: Figure = procFigure("/proc/self/status", "RssAnon");
-
-function procFigure(path: string, field: string): Figure {
-  return { path, pattern: `^${field}:\\s*(\\d+) kB`, unitBytes: 1024 };
-}
-
-function groupFigure(path: string, prefix: string = ""): Figure {
-  return { path, pattern: `^${prefix}(\\d+)$`, unitBytes: 1 };
+  /** Returns NaN if the use is unreadable. */
+  measure(): number;
 }
 
 export class SystemMemory implements MemoryGauge {
   readonly #readFile: (path: string) => string;
   readonly #nowMs: () => number;
-  #group: Group | null = null;
-  #groupAtMs = -Infinity;
+  readonly #useCacheMs: number;
+  #limits: Limit[] = [];
+  #limitsAtMs = -Infinity;
   #reading: MemoryReading | null = null;
   #readingAtMs = -Infinity;
+  #ownBytes = 0;
+  #ownAtMs = -Infinity;
 
   /** Reads no file yet. `readFile` may throw. */
   constructor(
     readFile: (path: string) => string = (path) => fs.readFileSync(path, "utf8"),
     nowMs: () => number = () => performance.now(),
+    useCacheMs: number = USE_CACHE_MS,
   ) {
     this.#readFile = readFile;
     this.#nowMs = nowMs;
+    this.#useCacheMs = useCacheMs;
   }
 
   read(): MemoryReading | null {
     const nowMs = this.#nowMs();
-    if (nowMs - this.#readingAtMs < USE_CACHE_MS) return this.#reading;
-    if (nowMs - this.#groupAtMs >= LIMIT_CACHE_MS) {
-      this.#group = this.#findGroup();
-      this.#groupAtMs = nowMs;
+    if (nowMs - this.#readingAtMs < this.#useCacheMs) return this.#reading;
+    if (nowMs - this.#limitsAtMs >= LIMIT_CACHE_MS) {
+      this.#limits = this.#findLimits();
+      this.#limitsAtMs = nowMs;
     }
     this.#readingAtMs = nowMs;
-    return this.#reading = this.#group && this.#measure(this.#group);
+    return this.#reading = tightestOf(this.#limits);
   }
 
   ownBytes(): number {
-    return this.#bytesOf(OWN_MEMORY) || 0;
+    const nowMs = this.#nowMs();
+    if (nowMs - this.#ownAtMs < this.#useCacheMs) return this.#ownBytes;
+    this.#ownAtMs = nowMs;
+    return this.#ownBytes = sumOf(this.#textOf("/proc/self/status"), ["RssAnon", "VmSwap"]);
   }
 
   collectGarbage(): void {
     collectGarbage();
-    this.#readingAtMs = -Infinity;
+    this.#readingAtMs = this.#ownAtMs = -Infinity;
   }
 
-  /** Returns the figures for a child process to watch, or null if the limit can end no process. */
-  figures(): MemoryFigures | null {
-    if (this.read()?.hasSwap !== false) return null;
-    const { limit, used } = this.#group!;
-    return { limit, used };
-  }
-
-  #measure({ limitBytes, used, hasSwap }: Group): MemoryReading | null {
-    const usedBytes = this.#bytesOf(used);
-    return Number.isNaN(usedBytes) ? null : { limitBytes, usedBytes, hasSwap };
-  }
-
-  #findGroup(): Group | null {
-    let figures = MACHINE;
-    let limitBytes = this.#bytesOf(MACHINE.limit);
+  /** Returns the limits from the machine inwards, or none if they are unknown. */
+  #findLimits(): Limit[] {
     const memberships = this.#textOf("/proc/self/cgroup");
     const pathInVersion1 = /^\d+:(?:\w+,)*memory(?:,\w+)*:(.*)/m.exec(memberships)?.[1];
-    const version = pathInVersion1 === undefined ? VERSION_2 : VERSION_1;
+    const isVersion1 = pathInVersion1 !== undefined;
     const path = pathInVersion1 ?? /^0::(.*)/m.exec(memberships)?.[1] ?? "/";
     const names = path.split("/").filter((name) => name !== "");
     const isOutsideNamespace = names.includes("..");
-    if (Number.isNaN(limitBytes) || isOutsideNamespace) return null;
-    let swapLimitBytes = Infinity;
+    if (isOutsideNamespace) return [];
     // A container may see its own group at the root. The deeper folders are then missing.
-    for (let depth = names.length; depth >= 0; depth -= 1) {
-      const folder = [version.root, ...names.slice(0, depth)].join("/");
-      const swapBytes = this.#bytesOf(groupFigure(`${folder}/${version.swapFile}`));
-      if (swapBytes < swapLimitBytes) swapLimitBytes = swapBytes;
-      const limit = groupFigure(`${folder}/${version.limitFile}`);
-      const bytes = this.#bytesOf(limit);
-      // Of two equal limits, the ancestor's is reached first.
-      if (Number.isNaN(bytes) || bytes > limitBytes) continue;
-      limitBytes = bytes;
-      figures = { limit, used: groupFigure(`${folder}/memory.stat`, `${version.usedField} `) };
-    }
-    const maySwap = swapLimitBytes > (version === VERSION_1 ? limitBytes : 0);
-    return { ...figures, limitBytes, hasSwap: maySwap && this.#bytesOf(SWAP) > 0 };
+    const root = isVersion1 ? "/sys/fs/cgroup/memory" : "/sys/fs/cgroup";
+    const folders = [root, ...names.map((_, at) => [root, ...names.slice(0, at + 1)].join("/"))];
+    const freeSwapBytes = this.#freeSwapBytes(folders);
+    const machine = this.#machineLimit(freeSwapBytes);
+    const groups = folders.map((folder) =>
+      isVersion1
+        ? this.#version1Limit(folder, freeSwapBytes)
+        : this.#version2Limit(folder, freeSwapBytes)
+    );
+    return [machine, ...groups.filter(({ limitBytes }) => limitBytes < machine.limitBytes)];
   }
 
-  /** Returns NaN if the file has no such number. That includes the limit `max`. */
-  #bytesOf({ path, pattern, unitBytes }: Figure): number {
-    return unitBytes * Number(new RegExp(pattern, "m").exec(this.#textOf(path))?.[1]);
+  /** Returns how much more this process can swap out. */
+  #freeSwapBytes(folders: readonly string[]): number {
+    const machineBytes = sumOf(this.#textOf(MEMINFO), ["SwapFree"]);
+    if (machineBytes === 0) return 0;
+    // In version 1, each group has its own swappiness.
+    const swappiness = ["/proc/sys/vm/swappiness"]
+      .concat(folders.map((folder) => `${folder}/memory.swappiness`))
+      .map((path) => this.#numberIn(path))
+      .findLast((value) => value !== undefined);
+    if (swappiness === 0) return 0;
+    const groupBytes = folders.map((folder) =>
+      (this.#numberIn(`${folder}/memory.swap.max`) ?? Infinity) - this.#version2SwapBytes(folder)
+    );
+    return Math.max(0, Math.min(machineBytes, ...groupBytes));
+  }
+
+  #machineLimit(freeSwapBytes: number): Limit {
+    const swapBytesIn = (text: string) => sumOf(text, ["SwapTotal"]) - sumOf(text, ["SwapFree"]);
+    const keptFreeBytes = 1024 * (this.#numberIn("/proc/sys/vm/min_free_kbytes") ?? 0);
+    const meminfo = this.#textOf(MEMINFO);
+    return {
+      limitBytes: bytesOf(meminfo, "MemTotal") + swapBytesIn(meminfo) + freeSwapBytes,
+      measure: () => {
+        const text = this.#textOf(MEMINFO);
+        const kernelBytes = sumOf(text, UNRECLAIMABLE_FIELDS) + keptFreeBytes + UNLISTED_BYTES;
+        return bytesOf(text, "AnonPages") + swapBytesIn(text) + kernelBytes;
+      },
+    };
+  }
+
+  /** The hierarchical limits include the ancestors that a container cannot see. */
+  #version1Limit(folder: string, freeSwapBytes: number): Limit {
+    const statPath = `${folder}/memory.stat`;
+    const stat = this.#textOf(statPath);
+    const ownLimitBytes = this.#numberIn(`${folder}/memory.limit_in_bytes`) ?? Infinity;
+    const memoryBytes = bytesOf(stat, "hierarchical_memory_limit") || ownLimitBytes;
+    const withSwapBytes = memoryBytes + sumOf(stat, ["total_swap"]) + freeSwapBytes;
+    return {
+      limitBytes: Math.min(withSwapBytes, bytesOf(stat, "hierarchical_memsw_limit") || Infinity),
+      measure: () => {
+        const text = this.#textOf(statPath);
+        return bytesOf(text, "total_rss") + sumOf(text, ["total_shmem", "total_swap"]);
+      },
+    };
+  }
+
+  /** Above `memory.high`, the kernel ends no process, but it stalls all of them. */
+  #version2Limit(folder: string, freeSwapBytes: number): Limit {
+    const memoryBytes = Math.min(
+      this.#numberIn(`${folder}/memory.max`) ?? Infinity,
+      this.#numberIn(`${folder}/memory.high`) ?? Infinity,
+    );
+    return {
+      limitBytes: memoryBytes + this.#version2SwapBytes(folder) + freeSwapBytes,
+      measure: () => {
+        const text = this.#textOf(`${folder}/memory.stat`);
+        return bytesOf(text, "anon") + sumOf(text, ["shmem"]) + this.#version2SwapBytes(folder);
+      },
+    };
+  }
+
+  #version2SwapBytes(folder: string): number {
+    return this.#numberIn(`${folder}/memory.swap.current`) ?? 0;
+  }
+
+  /** Returns undefined if the file is missing, or contains a word such as `max`. */
+  #numberIn(path: string): number | undefined {
+    const number = parseInt(this.#textOf(path));
+    return Number.isNaN(number) ? undefined : number;
   }
 
   #textOf(path: string): string {
     return orElse(() => this.#readFile(path), "");
   }
+}
+
+/** Measures the limit with the least free memory. Returns null if any figure is unreadable. */
+function tightestOf(limits: readonly Limit[]): MemoryReading | null {
+  let tightest: MemoryReading | null = null;
+  let leastFreeBytes = Infinity;
+  for (const { limitBytes, measure } of limits) {
+    const usedBytes = measure();
+    const freeBytes = limitBytes - usedBytes;
+    if (Number.isNaN(freeBytes)) return null;
+    if (freeBytes >= leastFreeBytes) continue;
+    leastFreeBytes = freeBytes;
+    tightest = { limitBytes, usedBytes };
+  }
+  return tightest;
+}
+
+/** Reads a line such as `anon 4096` or `Shmem: 4 kB`. Returns NaN if there is none. */
+function bytesOf(text: string, field: string): number {
+  const [, number, unit] = new RegExp(`^${field}:?\\s+(\\d+)( kB)?$`, "m").exec(text) ?? [];
+  return Number(number) * (unit === undefined ? 1 : 1024);
+}
+
+/** Adds up fields that some kernels lack. */
+function sumOf(text: string, fields: readonly string[]): number {
+  return fields.reduce((sum, field) => sum + (bytesOf(text, field) || 0), 0);
 }
 
 /** Returns undefined on other systems than Linux, and if Deno would prompt for a permission. */

@@ -12,18 +12,20 @@ type Files = Record<string, string>;
 
 const V1 = "/sys/fs/cgroup/memory";
 const V2 = "/sys/fs/cgroup";
-const MACHINE = [4096, 1000, false];
+/** The use includes 32 MiB for the kernel. */
+const MACHINE = [4096, 1032];
 
 function meminfo(swapKib = 0): string {
   return "MemTotal:        4194304 kB\nMemAvailable:      10240 kB\n" +
-    `SwapTotal:       ${swapKib} kB\nAnonPages:       1024000 kB\nAnonHugePages:      2048 kB\n`;
+    `SwapTotal:       ${swapKib} kB\nSwapFree:        ${swapKib} kB\n` +
+    `AnonPages:       1024000 kB\nAnonHugePages:      2048 kB\n`;
 }
 
 /** The files of a group of version 2, in MiB. */
 function group(folder: string, limit: number | "max", used: number): Files {
   return {
     [`${folder}/memory.max`]: `${limit === "max" ? limit : limit * MIB}\n`,
-    [`${folder}/memory.high`]: `${MIB}\n`,
+    [`${folder}/memory.high`]: "max\n",
     [`${folder}/memory.stat`]: `anon ${used * MIB}\nfile ${99 * MIB}\ninactive_anon 4096\n`,
   };
 }
@@ -38,25 +40,25 @@ function gaugeOf(membership: string, given: Files) {
   }, () => state.nowMs);
   const read = () => {
     const reading = gauge.read();
-    return reading && [reading.limitBytes / MIB, reading.usedBytes / MIB, reading.hasSwap];
+    return reading && [reading.limitBytes / MIB, reading.usedBytes / MIB];
   };
   return { gauge, files, state, read };
 }
 
 const CASES: readonly [name: string, membership: string, files: Files, expected: unknown][] = [
-  ["a container's group at the root", "0::/\n", group(V2, 256, 40), [256, 40, false]],
+  ["a container's group at the root", "0::/\n", group(V2, 256, 40), [256, 40]],
   ["a nested group", "0::/a/b\n", {
     ...group(`${V2}/a`, "max", 900),
     ...group(`${V2}/a/b`, 512, 40),
-  }, [512, 40, false]],
+  }, [512, 40]],
   ["a parent with a lower limit", "0::/a/b\n", {
     ...group(`${V2}/a`, 256, 90),
     ...group(`${V2}/a/b`, 512, 40),
-  }, [256, 90, false]],
+  }, [256, 90]],
   ["a parent with an equal limit", "0::/a/b\n", {
     ...group(`${V2}/a`, 256, 90),
     ...group(`${V2}/a/b`, 256, 40),
-  }, [256, 90, false]],
+  }, [256, 90]],
   ["the machine if the limit is max", "0::/\n", group(V2, "max", 40), MACHINE],
   ["the machine if it is smaller than the limit", "0::/\n", group(V2, 8192, 40), MACHINE],
   ["the machine if there are no groups", "", {}, MACHINE],
@@ -66,18 +68,60 @@ const CASES: readonly [name: string, membership: string, files: Files, expected:
   ["version 1, mounted at the container's group", "4:cpu,memory:/docker/a\n0::/\n", {
     [`${V1}/memory.limit_in_bytes`]: `${256 * MIB}\n`,
     [`${V1}/memory.stat`]: `rss ${MIB}\ntotal_rss ${40 * MIB}\ntotal_rss_huge 0\n`,
-  }, [256, 40, false]],
-  ["swap that the group may use", "0::/\n", {
+  }, [256, 40]],
+  ["a parent that a neighbour has filled", "0::/a/b\n", {
+    ...group(`${V2}/a`, 320, 200),
+    ...group(`${V2}/a/b`, 256, 40),
+  }, [320, 200]],
+  ["the limit of an invisible parent in version 1", "4:memory:/\n", {
+    [`${V1}/memory.limit_in_bytes`]: "9223372036854771712\n",
+    [`${V1}/memory.stat`]: `hierarchical_memory_limit ${256 * MIB}\ntotal_rss ${40 * MIB}\n`,
+  }, [256, 40]],
+  ["files in a tmpfs", "0::/\n", {
     ...group(V2, 256, 40),
-    "/proc/meminfo": meminfo(1024),
-    [`${V2}/memory.swap.max`]: "max\n",
-  }, [256, 40, true]],
-  ["no swap if the group may use none", "0::/\n", {
+    [`${V2}/memory.stat`]: `anon ${40 * MIB}\nshmem ${90 * MIB}\nshmem_thp ${MIB}\n`,
+  }, [256, 130]],
+  ["memory.high if it is lower", "0::/\n", {
     ...group(V2, 256, 40),
-    "/proc/meminfo": meminfo(1024),
-    [`${V2}/memory.swap.max`]: "0\n",
-  }, [256, 40, false]],
+    [`${V2}/memory.high`]: `${128 * MIB}\n`,
+  }, [128, 40]],
+  ["the kernel's own memory on a machine", "", {
+    "/proc/meminfo":
+      `${meminfo()}SUnreclaim: 10240 kB\nKernelStack: 1024 kB\nPageTables: 2048 kB\n`,
+    "/proc/sys/vm/min_free_kbytes": "4096\n",
+  }, [4096, 1049]],
+  ["the free swap of the machine", "0::/\n", withSwap("max"), [256 + 10 + 512, 50]],
+  ["swap up to the group's limit", "0::/\n", withSwap(64 * MIB), [256 + 64, 50]],
+  ["no further swap with a swappiness of 0", "0::/\n", {
+    ...withSwap("max"),
+    "/proc/sys/vm/swappiness": "0\n",
+  }, [256 + 10, 50]],
+  ["swap up to the combined limit of version 1", "4:memory:/\n", version1WithSwap(60), [300, 50]],
+  ["no further swap with a group's swappiness of 0", "4:memory:/\n", version1WithSwap(0), [
+    266,
+    50,
+  ]],
 ];
+
+/** A group of 256 MiB that has swapped out 10 MiB. The machine has 512 MiB of free swap. */
+function withSwap(swapMax: number | "max"): Files {
+  return {
+    ...group(V2, 256, 40),
+    "/proc/meminfo": meminfo(512 * 1024),
+    [`${V2}/memory.swap.max`]: `${swapMax}\n`,
+    [`${V2}/memory.swap.current`]: `${10 * MIB}\n`,
+  };
+}
+
+function version1WithSwap(swappiness: number): Files {
+  return {
+    "/proc/meminfo": meminfo(512 * 1024),
+    "/proc/sys/vm/swappiness": "60\n",
+    [`${V1}/memory.swappiness`]: `${swappiness}\n`,
+    [`${V1}/memory.stat`]: `hierarchical_memory_limit ${256 * MIB}\n` +
+      `hierarchical_memsw_limit ${300 * MIB}\ntotal_rss ${40 * MIB}\ntotal_swap ${10 * MIB}\n`,
+  };
+}
 
 describe("SystemMemory", () => {
   for (const [name, membership, files, expected] of CASES) {
@@ -89,14 +133,9 @@ describe("SystemMemory", () => {
     read();
     const { readCount } = state;
     Object.assign(files, group(V2, 512, 50));
-    assert.deepEqual([read(), state.readCount], [[256, 40, false], readCount]);
+    assert.deepEqual([read(), state.readCount], [[256, 40], readCount]);
     state.nowMs = 1_000;
-    assert.deepEqual(read(), [512, 50, false]);
-  });
-
-  it("gives a child process nothing to watch if there is swap", () => {
-    assert.notEqual(gaugeOf("", {}).gauge.figures(), null);
-    assert.equal(gaugeOf("", { "/proc/meminfo": meminfo(1024) }).gauge.figures(), null);
+    assert.deepEqual(read(), [512, 50]);
   });
 
   it("is part of this runtime on Linux", async () => {
@@ -111,7 +150,7 @@ describe("spareMemoryBytes", () => {
   it("leaves each reserve within its bounds", () => {
     const reservesAt = (mebibytes: number) =>
       [WORK_RESERVE, KEYS_RESERVE].map((reserve) => {
-        const reading = { limitBytes: mebibytes * MIB, usedBytes: mebibytes * MIB, hasSwap: false };
+        const reading = { limitBytes: mebibytes * MIB, usedBytes: mebibytes * MIB };
         return Math.round(-spareMemoryBytes(reading, reserve) / MIB);
       });
     assert.deepEqual([256, 1000, 10_000].map(reservesAt), [[20, 48], [50, 150], [64, 1500]]);
