@@ -180,7 +180,7 @@ groups:
           description: >-
             The witness is covering for a server that is unreachable or behind. Restore that server.
             "raft status" shows which server it is, and when the witness store will be full. After
-            that, new writes have only one copy.
+            that, writes fail unless two servers are up.
 
       - alert: RaftBackupsFail
         expr: increase(raft_backup_failures_total[1h]) > 3

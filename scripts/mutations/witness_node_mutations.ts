@@ -31,6 +31,14 @@ const mutations: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "full_witness_leaves_one_copy",
+    fault: "a leader whose witness is full demotes the only other server",
+    file: "src/core/consensus/witness_replication.ts",
+    kinds: ["witness_full"],
+    find: "  if (serversAwaitedByFullWitness(state).length > 0) return;\n",
+    replace: "",
+  },
+  {
     name: "witness_applies",
     fault: "a witness applies committed entries",
     file: "src/core/driver/driver_loop.ts",

@@ -52,6 +52,8 @@ export type RefusalCode =
   | "request_id_reused"
   /** A query, or the schema of a command, has exceeded the time limit for handlers. */
   | "handler_timeout"
+  /** The witness is full and a server is unreachable or behind, so a write would have one copy. */
+  | "witness_full"
   /** The state machine cannot apply an entry. `reasonArgs` holds the failure, then the advice. */
   | "node_stuck";
 

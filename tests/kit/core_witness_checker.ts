@@ -12,6 +12,7 @@ import type { Message } from "../../src/core/consensus/messages.ts";
 import { hasQuorum, memberOf } from "../../src/core/consensus/quorum.ts";
 import { hasQuorumOfServers, votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import type { Configuration, Index, NodeId } from "../../src/base/types.ts";
+import { checkTwoCopies } from "../../src/tools/simulator/checkers/two_copies_rule.ts";
 import type { CoreHistory, ExtraChecks } from "../../src/tools/simulator/cores/checker.ts";
 import type { CoreNode, CoreSnapshotRequest } from "../../src/tools/simulator/cores/node.ts";
 import { lastSnapshotIndex } from "../../src/tools/simulator/cores/storage.ts";
@@ -64,6 +65,7 @@ export class WitnessChecker implements ExtraChecks {
       () => `witness rule: the witness ${node.id} appends ${payload}`,
     );
     if (configuration?.witness === undefined) return;
+    checkTwoCopies(configuration);
     const earlier = node.log.findLast((entry, at) => at < index - 1 && "configuration" in entry);
     const before = earlier?.configuration ?? this.#history.initialConfiguration;
     if (before !== null) this.#checkWitnessVoterRole(before, configuration);

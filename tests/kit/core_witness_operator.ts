@@ -92,6 +92,16 @@ export class WitnessOperator {
     return true;
   }
 
+  /** Demotes the destroyed servers if writes wait for them, because the witness is full. */
+  demoteIfAwaited(): void {
+    const { leader } = this.#cluster;
+    const changes = (leader?.core.serversAwaitedByFullWitness ?? [])
+      .filter((id) => this.#cluster.node(id).isDestroyed)
+      .map((id) => memberChange({ action: "demote", id }));
+    if (changes.length === 0) return;
+    leader!.run({ type: "changeMembership", changes, force: false, source: null });
+  }
+
   /** Advances the replacement of each destroyed node by one step. */
   replace(): void {
     const cluster = this.#cluster;

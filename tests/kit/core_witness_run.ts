@@ -372,7 +372,10 @@ export class WitnessRun {
     const { checker, nodes } = this.#cluster;
     const index = Math.max(...[...nodes.values()].map(({ log }) => log.length));
     const isCommand = ({ payload }: { payload: string }): boolean => payload.startsWith("command");
-    this.#runUntil("writes go on", () => checker.committed.slice(index).some(isCommand));
+    this.#runUntil("writes go on", () => {
+      this.#operator.demoteIfAwaited();
+      return checker.committed.slice(index).some(isCommand);
+    });
     const { length: lastIndex } = checker.committed;
     this.#runUntil(
       `every server that is left applies ${lastIndex}`,

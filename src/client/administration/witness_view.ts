@@ -6,6 +6,7 @@
  * @module
  */
 import { formatDuration, formatSize } from "../../core/config/units.ts";
+import { COPIES_MIN } from "../../base/limits.ts";
 import { formatNodeIds, isOrAre } from "../../base/counted.ts";
 import type { Index, JsonObject, NodeId } from "../../base/types.ts";
 import { NOTE_PREFIXES } from "../../base/message_text.ts";
@@ -18,8 +19,7 @@ import {
 } from "../../core/wire/messages/node_status.ts";
 import type { Membership } from "./membership.ts";
 
-interface Status
-  extends Pick<WireStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
+interface Status extends Pick<WireStatus, "nodeId" | "role" | "term" | "witness"> {
   readonly commitIndex: Index;
   readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
 }
@@ -95,9 +95,11 @@ export function witnessFromStatuses(statuses: readonly Status[]): WitnessView | 
   const idle = { "unknown": "unreachable", "no_vote": "without a vote", "at_rest": "idle" };
   const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopyAlarm(chosen)] : [];
   if (own !== undefined && isWitnessHalfFull(own)) {
+    const effect = hasTooFewServers(chosen)
+      ? "writes fail while its store is full"
+      : "after its store is full, the unreachable servers lose their votes";
     const message = `${NOTE_PREFIXES["witness_filling"]}${formatSize(storedBytes!)} of ` +
-      `${formatSize(storeBytesMax!)}: when its store is full, the unreachable server loses ` +
-      "its vote";
+      `${formatSize(storeBytesMax!)}: ${effect}`;
     alarms.push({ name: "witness_filling", node: id, message });
   }
   return {
@@ -115,6 +117,24 @@ export function witnessFromStatuses(statuses: readonly Status[]): WitnessView | 
   };
 }
 
+/** True if the servers that keep up could not store a write on enough disks without the witness. */
+function hasTooFewServers({ members, witness }: Status): boolean {
+  const servers = members.filter(({ id, voter }) => voter && id !== witness!.id);
+  return servers.length <= COPIES_MIN || servers.length - witness!.standsInFor.length < COPIES_MIN;
+}
+
+/** Describes why the leader with this status rejects writes, or returns null if it accepts them. */
+export function fullWitnessProblem(status: Status): string | null {
+  const { role, witness } = status;
+  if (role !== "leader" || witness?.isFull !== true || witness.standsInFor.length === 0) {
+    return null;
+  }
+  if (!hasTooFewServers(status)) return null;
+  const { standsInFor } = witness;
+  return `writes fail, because the witness is full and ${formatNodeIds(standsInFor)} ` +
+    `${isOrAre(standsInFor.length)} unreachable or behind`;
+}
+
 function oneCopyAlarm({ members, witness }: Status): WitnessAlarm {
   const node = members.find(({ voter }) => voter)!.id;
   const { oneCopySinceMs, isOneCopyOlder } = witness!;
@@ -127,10 +147,8 @@ function oneCopyAlarm({ members, witness }: Status): WitnessAlarm {
   return { name: "one_copy", node, message };
 }
 
-function describeWitnessRisks(
-  { members, witness }: Status,
-  member: Status["members"][number],
-): string[] {
+function describeWitnessRisks(status: Status, member: Status["members"][number]): string[] {
+  const { members, witness } = status;
   const voters = members.filter(({ voter }) => voter);
   // A non-voting witness is no risk if it is reachable or the number of voters is odd.
   if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];
@@ -140,6 +158,8 @@ function describeWitnessRisks(
     const cost = margin === 0 ? ": if a server fails, writes become unavailable" : "";
     return [`the witness is unreachable${cost}`];
   }
+  const fullWitness = fullWitnessProblem(status);
+  if (fullWitness !== null) return [fullWitness];
   const are = (ids: readonly NodeId[]): string => `${formatNodeIds(ids)} ${isOrAre(ids.length)}`;
   if (margin === 0) {
     return [`${are(missing)} unreachable and the witness is active: one more failure stops writes`];
@@ -161,14 +181,13 @@ export function witnessProblems(view: WitnessView | null): string[] {
 export function witnessFromMembership(
   { leaderId, term, members, witness }: Membership,
 ): WitnessView | null {
-  const none = { commitIndex: 0, promotions: [], drained: [] };
   return witnessFromStatuses([{
     nodeId: leaderId,
     role: "leader",
     term,
     members,
     witness,
-    ...none,
+    commitIndex: 0,
   }]);
 }
 

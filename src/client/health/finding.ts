@@ -18,6 +18,7 @@ const CRITICAL: readonly FindingCode[] = [
   "leader_unconfirmed",
   "all_stuck",
   "writes_blocked",
+  "witness_full",
   "clients_blocked",
   "state_divergence",
   "stuck",

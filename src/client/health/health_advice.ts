@@ -139,6 +139,23 @@ export function recoverAction(missing: readonly NodeId[]): HealthAction {
   );
 }
 
+/** Returns the ways to resume writes if the witness is full, and the servers `ids` are missing. */
+export function fullWitnessActions(ids: readonly NodeId[]): HealthAction[] {
+  const actions = [
+    action(
+      "start_node",
+      `start or repair ${formatNodeIds(ids)}, or give the witness more space (--witness-store)`,
+    ),
+  ];
+  // If several servers are missing, a demotion would have no quorum.
+  if (ids.length > 1) return actions;
+  const risk = "accept that new writes are on one disk only, and are lost if that disk fails";
+  return asAlternatives([
+    ...actions,
+    action("demote_member", risk, `raft member demote ${ids[0]}`),
+  ]);
+}
+
 /**
  * Returns the actions for a note in the status of node `id`. Notes that are not listed here include
  * advice in their own text.
@@ -149,8 +166,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action(
           "start_node",
-          "make sure that the other server is running: after it has caught up, it and the " +
-            "witness become voters again",
+          "make sure that the other server is running, and promote it if it was demoted (raft " +
+            "member promote ID): after it has caught up, it and the witness become voters again",
         ),
         action(
           "save_backup",

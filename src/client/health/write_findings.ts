@@ -7,9 +7,15 @@ import { formatNodeIds } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
+import { fullWitnessProblem } from "../administration/witness_view.ts";
 import { blockedClientFindings } from "./blocked_clients.ts";
 import { action, asAlternatives, finding } from "./finding.ts";
-import { checkHostsAction, recoverAction, WAIT_FOR_LEADER } from "./health_advice.ts";
+import {
+  checkHostsAction,
+  fullWitnessActions,
+  recoverAction,
+  WAIT_FOR_LEADER,
+} from "./health_advice.ts";
 import {
   type ClusterState,
   CONTACT_AGE_MS_MAX,
@@ -58,7 +64,14 @@ export function writabilityFindings(state: ClusterState): HealthFinding[] {
     const message = `writes fail, because ${formatNodeIds(nodes)} cannot store entries`;
     return [finding("writes_blocked", message, { nodes })];
   }
-  return blockedClientFindings(state);
+  return [...fullWitnessFindings(state), ...blockedClientFindings(state)];
+}
+
+function fullWitnessFindings({ leader }: ClusterState): HealthFinding[] {
+  const message = leader === null ? null : fullWitnessProblem(leader);
+  if (message === null) return [];
+  const nodes = leader!.witness!.standsInFor;
+  return [finding("witness_full", message, { nodes, actions: fullWitnessActions(nodes) })];
 }
 
 /** Describes how many voters are available, and how many a quorum needs. */

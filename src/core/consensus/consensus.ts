@@ -89,6 +89,7 @@ import {
 import { versionToTry, versionWaits } from "./version_upgrade.ts";
 import { handOverToServer } from "./witness.ts";
 import { activateWitnessIfNeeded } from "./witness_replication.ts";
+import { serversAwaitedByFullWitness } from "./witness_space.ts";
 
 interface FollowerStatus {
   readonly id: NodeId;
@@ -165,6 +166,11 @@ export class Consensus {
   /** True if this node leads, and would refuse a command for lack of space. */
   get isOutOfSpace(): boolean {
     return this.isLeader && isOutOfSpace(this.#state);
+  }
+
+  /** The servers without which this leader refuses commands, because the witness is full. */
+  get serversAwaitedByFullWitness(): NodeId[] {
+    return serversAwaitedByFullWitness(this.#state);
   }
 
   get term(): Term {

@@ -72,8 +72,8 @@ export interface NodeSettings extends ClientBounds {
   readonly rehearsalBytes?: number;
   /**
    * For a witness only: how many bytes of entries it stores while a server is unreachable. After
-   * this limit is reached, that server loses its vote until it returns, and new writes have only
-   * one copy. Default: 4 GiB.
+   * this limit is reached, writes are rejected unless two servers are up to date.
+   * Default: 4 GiB.
    */
   readonly witnessStoreBytes?: number;
   /**

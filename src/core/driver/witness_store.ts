@@ -4,8 +4,8 @@
  *
  * An idle witness writes nothing, so it would not notice if another program filled its disk. It
  * therefore polls the free space. Its capacity is at most half of the free space, because log files
- * are larger than their entries, and the membership change that follows a full store must still
- * fit.
+ * are larger than their entries, and an operator's membership change must still fit
+ * after the store is full.
  *
  * @module
  */
@@ -149,7 +149,7 @@ export class WitnessStore {
     this.#storedBytes += bytes.length;
     if (wasFull || !this.isFull) return false;
     this.#options.logger.warn(
-      "The witness store is full: the unreachable server will lose its vote",
+      "The witness store is full: writes now need two up-to-date servers",
       {
         event: "witness_full",
         room: formatSize(this.#effectiveLimitBytes),

@@ -9,6 +9,7 @@ import { errorMessage, InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { preloadApiPort, preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
+import { checkTwoCopies } from "./checkers/two_copies_rule.ts";
 import { mixedWorkload } from "./clients/mixed_workload.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
 import type { SimulationSubject, SubjectContext, Workload } from "./clients/workload.ts";
@@ -143,6 +144,7 @@ class Simulation {
       blackBoxBytes: hooks.blackBoxes?.bytes,
     });
     this.#cluster = cluster;
+    if (cluster.witness !== null) cluster.taps.add({ appended: (node) => this.#checkCopies(node) });
     const selectedFaults = options.faults === undefined ? null : new Set(options.faults);
     this.#faults = new SimulatedFaults({
       ...plan.faults,
@@ -201,6 +203,14 @@ class Simulation {
     if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
   }
 
+  #checkCopies({ watch: { configuration } }: SimulatedNode): void {
+    try {
+      if (configuration !== null) checkTwoCopies(configuration);
+    } catch (error) {
+      this.onError(error);
+    }
+  }
+
   /** Advances virtual time. Throws the first defect that is detected. */
   async #advanceTime(
     end: { readonly untilMs: number; readonly until: () => boolean },
@@ -238,7 +248,7 @@ class Simulation {
     // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
     // So destroy such a node, and take no other server offline.
     const corrupt = cluster.nodes.filter(({ corruption }) => corruption !== null);
-    const mayMiss = corrupt.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
+    const mayMiss = corrupt.length === 0 && !cluster.mayBeIndispensable(cluster.servers[0]!);
     const missed = mayMiss && prng.chance(0.5) ? drawVictims(cluster, prng) : [];
     for (const node of missed) {
       this.#timeline.add(`node ${node.id} is taken offline`);
@@ -253,9 +263,19 @@ class Simulation {
     for (const one of cluster.nodes) one.inRepair = one === node;
     cluster.crash(node, "power_loss");
     cluster.startAll();
+    if (node !== cluster.witness) this.#demoteIfWitnessIsFull(node);
     await this.#awaitWrite(what);
     await this.#awaitConvergence(what, this.#world.scheduler.nowMs);
     this.#checkFinalLogs();
+  }
+
+  /** Acts as the operator, for whom writes wait if a server is lost and the witness is full. */
+  #demoteIfWitnessIsFull(lost: SimulatedNode): void {
+    const { leader, members } = this.#cluster;
+    const witness = leader?.running?.status().witness;
+    if (witness?.isFull === true && witness.standsInFor.includes(lost.id)) members.demote(lost.id);
+    const { electionTimeoutMs } = this.#plan;
+    this.#world.scheduler.schedule(() => this.#demoteIfWitnessIsFull(lost), electionTimeoutMs);
   }
 
   /** Returns the virtual time of the first successful write. `what` names the preceding event. */

@@ -135,22 +135,47 @@ describe("how the leader activates and idles the witness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("demotes both the failed server and the witness if the witness's storage fills up, and promotes both when the server returns", () => {
-    const cluster = activeWitness();
-    cluster.node(3).run({ type: "storageRoom", isFull: true });
+  /** Returns the reason for which the leader refuses a command now, or null. */
+  function refusalOf(cluster: ManualCluster): string | null {
+    const leader = cluster.leader!;
+    const { lastIndex } = leader.core;
+    cluster.propose(leader.id, "probe");
+    const isAppended = leader.core.lastIndex > lastIndex;
     cluster.stabilize();
-    assert.ok(write(cluster, "it still stores"));
-    passTimeout(cluster);
-    assert.deepEqual(votersSoFar(cluster), ["1"]);
-    assert.deepEqual(cluster.node(1).core.configuration.promotions, [2]);
-    cluster.heartbeat(1);
-    assert.deepEqual(heldBy(cluster, 3), []);
-    cluster.node(3).run({ type: "storageRoom", isFull: false });
-    assert.ok(write(cluster, "one copy"));
-    passTimeout(cluster);
+    return isAppended ? null : leader.refusals.at(-1)!.reason;
+  }
+
+  function fill(cluster: ManualCluster, witness: NodeId): void {
+    cluster.node(witness).run({ type: "storageRoom", isFull: true });
+    cluster.stabilize();
+  }
+
+  it("rejects commands while the witness is full, until the other server has returned", () => {
+    const cluster = activeWitness();
+    fill(cluster, 3);
+    for (let passed = 0; passed < 3; passed += 1) passTimeout(cluster);
+    assert.deepEqual([refusalOf(cluster), votersSoFar(cluster)], ["no_room", []]);
     cluster.restart(2);
     passTimeout(cluster);
-    assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
+    assert.deepEqual([refusalOf(cluster), votersSoFar(cluster)], [null, []]);
+  });
+
+  it("accepts commands beside a full witness after an operator has demoted the other server", () => {
+    const cluster = activeWitness();
+    fill(cluster, 3);
+    cluster.change(1, [{ action: "demote", id: 2 }]);
+    cluster.stabilize();
+    assert.deepEqual([refusalOf(cluster), votersSoFar(cluster)], [null, ["1"]]);
+  });
+
+  it("demotes two of four servers if the witness is full, and rejects no command", () => {
+    const cluster = idleWitness(4);
+    stop(cluster, 3);
+    stop(cluster, 4);
+    write(cluster, "a");
+    cluster.node(5).run({ type: "storageRoom", isFull: true });
+    cluster.deliver();
+    assert.deepEqual([refusalOf(cluster), votersSoFar(cluster)], [null, ["1 2 and the witness"]]);
   });
 
   it("a new leader empties the log of a full witness, even if that witness missed entries", () => {

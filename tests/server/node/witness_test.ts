@@ -27,6 +27,7 @@ const HEARTBEAT_MS = 100;
 const ELECTION_TIMEOUT_MS = 1_000;
 const KEY = bytesOf("key");
 const GET = encodeKvQuery({ type: "get", key: KEY });
+const FULL_WITNESS = { code: "refused", applied: "no", reasonCode: "witness_full" };
 
 const put = (bytes: number): Uint8Array => encodePut(KEY, new Uint8Array(bytes));
 
@@ -203,22 +204,36 @@ describe("a witness", () => {
   });
 
   for (const [what, options] of [["room", { witnessStoreBytes: 20_000 }], ["disk", {}]] as const) {
-    it(`makes the leader the only voter if the other server is down and the witness's ${what} is full, until that server returns`, async () => {
+    it(`rejects writes if the other server is down and the witness's ${what} is full, and loses none with the leader`, async () => {
       const { world, leader, other } = await WitnessWorld.settled(options);
       const { disk } = world.witness.machine;
       if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
       world.powerOff(other);
-      await world.write(100, 5_000);
-      await world.pass(ELECTION_TIMEOUT_MS);
-      const { members, promotions } = statusOf(leader);
-      assert.deepEqual(members.filter(({ voter }) => voter).map(({ id }) => id), [leader.id]);
-      assert.deepEqual(promotions, [other.id]);
-      await world.start(other);
-      await world.untilIdle();
+      await assert.rejects(world.write(100, 5_000), FULL_WITNESS);
+      await world.pass(3 * ELECTION_TIMEOUT_MS);
+      await assert.rejects(world.write(), FULL_WITNESS);
+      const { commitIndex } = statusOf(leader);
       world.powerOff(leader);
-      assert.ok(world.stores(await world.write()));
+      await world.start(other);
+      await world.until(() => statusOf(other).appliedIndex >= commitIndex, {
+        what: "the other server has every write",
+      });
+      await world.start(leader);
+      await world.untilIdle();
+      await world.write();
     });
   }
+
+  it("rejects writes if the witness is full, and the other server responds but lags", async () => {
+    const { world, leader, other } = await WitnessWorld.settled({ witnessStoreBytes: 20_000 });
+    other.machine.disk.stall(10 * ELECTION_TIMEOUT_MS);
+    await world.write();
+    await world.pass(3 * ELECTION_TIMEOUT_MS);
+    await assert.rejects(world.write(10, 5_000), FULL_WITNESS);
+    assert.ok(statusOf(leader).members.every(({ reachable }) => reachable));
+    await world.untilIdle();
+    await world.write();
+  });
 
   it("uses half of the free space as capacity, and reports a full disk while idle", async () => {
     const { world } = await WitnessWorld.settled();

@@ -15,6 +15,7 @@ export const DERIVED_CODES = [
   "leader_unconfirmed",
   "all_stuck",
   "writes_blocked",
+  "witness_full",
   "witness_leading",
   "membership_change",
   "single_voter",
@@ -60,6 +61,7 @@ export type ActionCode =
   | "check_backups"
   | "replace_member"
   | "remove_member"
+  | "demote_member"
   | "undrain"
   | "save_backup"
   | "clear_alarm"

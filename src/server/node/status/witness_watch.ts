@@ -83,11 +83,11 @@ export class WitnessWatch {
     const own = this.#deps.driver()?.witness?.status;
     if (own !== undefined) return { ...UNKNOWN_WITNESS, ...own, id: core.nodeId };
     const { configuration } = core;
-    const { witness: id, voters, promotions, drained } = configuration;
+    const { witness: id, voters, learners } = configuration;
     if (id === undefined) return null;
     const servers = votingServers(configuration).map(({ id }) => id);
     const isAlone = voters.length === 1 && servers[0] === core.nodeId &&
-      promotions.length + drained.length > 0;
+      learners.some((learner) => learner.id !== id);
     const trips = this.#deps.peers.readings.find((peer) => peer.id === id)?.roundTrips;
     return {
       ...UNKNOWN_WITNESS,

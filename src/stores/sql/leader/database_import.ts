@@ -179,7 +179,9 @@ export class DatabaseImport {
         return null;
       } catch (error) {
         host.stopIfAssertion(error);
-        const lacksSpace = error instanceof RefusedError && error.lacks === "room";
+        // No snapshot can free the space of a full witness, so the import does not wait for that.
+        const lacksSpace = error instanceof RefusedError && error.lacks === "room" &&
+          error.reasonCode !== "witness_full";
         // An early chunk could overtake a waiting one, and waste the space as a void part.
         const isEarly = header.part > this.#stagedPartsOf(header.changeId);
         if (lacksSpace && isEarly) return unavailable(errorMessage(error));

@@ -17,7 +17,13 @@ import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { ChangeTooLargeError, Committer, SupersededError } from "./committer.ts";
-import { AWAITS_SNAPSHOT, DISK_FULL, unavailable, WAL_MISMATCH } from "./service_advice.ts";
+import {
+  AWAITS_SNAPSHOT,
+  DISK_FULL,
+  noSpaceFailure,
+  unavailable,
+  WAL_MISMATCH,
+} from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalMismatchError } from "./wal_reader.ts";
@@ -193,10 +199,10 @@ function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof ChangeTooLargeError) return error.failure;
   if (error instanceof WalMismatchError) return WAL_MISMATCH;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
-  return lacksSpace(error) ? DISK_FULL : toStorageFailure(error);
+  return lacksSpace(error) ? noSpaceFailure(error) : toStorageFailure(error);
 }
 
-function lacksSpace(error: unknown): boolean {
+function lacksSpace(error: unknown): error is RefusedError {
   return error instanceof RefusedError && error.lacks === "room";
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { RefusedError } from "../../../base/errors.ts";
 import { NoQuorumError, NotFoundError } from "../../../base/errors.ts";
 import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { formatDuration, formatSize } from "../../../core/config/units.ts";
@@ -121,6 +122,12 @@ export const DISK_FULL: SqlFailure = {
     "Enlarge the disks, or raise --sql-max-size if it is set. Updates and deletes need less " +
     "space in batches.",
 };
+
+/** Returns the failure for a change that the cluster has refused for lack of space. */
+export function noSpaceFailure({ reasonCode, message }: RefusedError): SqlFailure {
+  if (reasonCode !== "witness_full") return DISK_FULL;
+  return { code: "SQLITE_FULL", message: `${message}. ${ROLLED_BACK} Run raft health.` };
+}
 
 export const OVERDRAWN: SqlFailure = {
   code: "SQLITE_FULL",

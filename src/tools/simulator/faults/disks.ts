@@ -68,7 +68,7 @@ export function diskFull(fault: FaultContext): void {
   const nodes = count === 1 ? [drawNode(fault)] : prng.shuffle([...cluster.nodes]).slice(0, count);
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
   const lastsMs = prng.pick([fault.lastsMs, 5_000, 20_000]);
-  // A full witness could leave a server with corrupt data as the only voter.
+  // A full witness cannot cover for a server with corrupt data.
   const isAnyDamaged = cluster.servers.some(({ corruption }) => corruption !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
@@ -104,7 +104,7 @@ export function flipBit(fault: FaultContext): void {
   const corruption = drawBitFlip(fault, node);
   if (corruption === null || !toleratesNodeLoss(fault)) return;
   if (node.corruption !== null || node.lost) return;
-  if (cluster.mayBeOnlyCopy(node)) return;
+  if (cluster.mayBeIndispensable(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
   fault.addToTimeline(
     `bit flip on the disk of node ${node.id}: ${corruption.path} at ${corruption.offset}`,
@@ -196,7 +196,7 @@ function canLoseVoterData({ cluster }: FaultContext, node: SimulatedNode): boole
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.corruption === null &&
     member?.voter === true && !cluster.nodes.some(({ lost }) => lost) &&
-    !cluster.mayBeOnlyCopy(node);
+    !cluster.mayBeIndispensable(node);
 }
 
 /**

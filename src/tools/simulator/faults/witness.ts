@@ -93,8 +93,9 @@ export const witnessPromotion: FaultAction = withWitness((fault) => {
 });
 
 /**
- * Keeps servers unavailable for long enough that the witness may fill up. If the leader then
- * demotes those servers, crashes or isolates a node during that change.
+ * Keeps servers unavailable for long enough that the witness may fill up. With two servers, the
+ * leader then rejects writes. With more, it demotes the unavailable ones, and the fault crashes or
+ * isolates a node during that change.
  */
 export const witnessFull: FaultAction = withWitness((fault) => {
   disruptMembershipChange(fault);

@@ -65,11 +65,9 @@ describe("ClusterWatcher at a witness", () => {
     assert.deepEqual(called.notes, []);
 
     await put("large", "x".repeat(2_500));
-    const alone = await pollUntil(({ witness, alarms }) =>
-      witness?.hasOneCopy && alarms.length === 1
-    );
-    assert.match(alone.witness!.risk!, /only node 1 has all the data/);
-    assert.deepEqual([alone.alarms, alone.notes], [[alone.witness!.risk], []]);
+    const full = await pollUntil(({ health }) => health.canWrite === false);
+    assert.equal(full.health.findings[0]!.code, "witness_full");
+    assert.deepEqual([full.witness!.risk, full.notes], [full.health.findings[0]!.message, []]);
   });
 
   it("requests no keys if the servers run a different state machine", async () => {

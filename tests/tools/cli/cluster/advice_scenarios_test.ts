@@ -19,6 +19,7 @@ const ACTION_CODES = Object.keys(
     "check_backups": true,
     "replace_member": true,
     "remove_member": true,
+    "demote_member": true,
     "undrain": true,
     "save_backup": true,
     "clear_alarm": true,

@@ -22,7 +22,12 @@ const RECONNECT_MS_MAX = 20_000;
 
 const POLL_MS = 500;
 
-const QUORUM_ACTIONS: readonly ActionCode[] = ["replace_member", "remove_member", "undrain"];
+const QUORUM_ACTIONS: readonly ActionCode[] = [
+  "replace_member",
+  "remove_member",
+  "demote_member",
+  "undrain",
+];
 
 /** A verdict's claim that the cluster can still commit writes after `victims` fail. */
 export interface Claim {
