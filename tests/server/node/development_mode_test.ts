@@ -108,20 +108,60 @@ describe("a development server", () => {
 });
 
 describe("outside development mode", () => {
-  it("a new field is not added, and is reported even after a later snapshot has it", async () => {
+  const ADDED = typedMachine(undefined, { added: 0 });
+
+  async function withSnapshot(count: number): Promise<DevelopmentWorld> {
     const world = new DevelopmentWorld();
-    await world.form(1, TYPED);
-    await world.exec("snapshot trigger");
-    const release = defineStateMachine({ added: 0 }).command("store", (state) => ++state.added);
-    await world.deploy(1, release as never);
+    await world.form(count, TYPED);
     await world.command("store");
-    assert.deepEqual((await world.state())["added"], { $number: "NaN" });
+    await world.exec(`snapshot trigger ${count}`);
+    return world;
+  }
+
+  it("a single server refuses a new field, and starts again with the previous code", async () => {
+    const world = await withSnapshot(1);
+    world.definitions.set(1, ADDED);
+    assert.equal(await world.exitOf(1, `--id 1 ${TYPED}`), 1);
+    await world.deploy(1, typedMachine());
+    assert.deepEqual(await world.valuesAt(1), [1]);
+  });
+
+  it("a new field makes a member stuck, whether it restarts or joins", async () => {
+    const world = await withSnapshot(3);
+    await world.deploy(3, ADDED);
+    world.definitions.set(4, ADDED);
+    world.up(4, `--id 4 ${TYPED} ${JOIN}`);
+    await world.pass(4 * DETECTION_MS);
+    await world.command("store");
+    assert.deepEqual((await world.findings("stuck")).flatMap(({ nodes }) => nodes), [3, 4]);
+    assert.ok(await world.valuesAt(3) instanceof Error);
+    assert.deepEqual(await world.valuesAt(1), [1, 1]);
+  });
+
+  it("a version becomes active only if its migration sets the new field", async () => {
+    const world = await withSnapshot(1);
+    for (const release of [ADDED.version(2), ADDED.version(2, (state) => state)]) {
+      await world.deploy(1, release as never);
+      assert.equal((await world.findings("migration_failed")).length, 1);
+    }
+    // A snapshot of this code must not hide that the state lacks the field.
     await world.exec("snapshot trigger");
-    const { disk } = world.host(1);
-    const snapshot = disk.content(`data/snapshots/${disk.list("data/snapshots").at(-1)}`)!;
-    assert.ok(new TextDecoder().decode(snapshot).includes('"missingFields":["added"]'));
-    await world.deploy(1, release as never);
-    assert.equal((await world.findings("field_missing"))[0]?.severity, "info");
+    world.definitions.set(1, ADDED);
+    assert.equal(await world.exitOf(1, `--id 1 ${TYPED}`), 1);
+    await world.deploy(1, ADDED.version(2, (state) => ({ ...state, added: 5 })) as never);
+    assert.equal((await world.state())["added"], 5);
+  });
+
+  it("a field that a command has deleted is not reported", async () => {
+    const world = new DevelopmentWorld();
+    const release = defineStateMachine<{ a?: number }>({ a: 1 })
+      .command("store", (state) => delete state.a) as never;
+    world.definitions.set(1, release);
+    await world.form(1, TYPED);
+    await world.command("store");
+    await world.exec("snapshot trigger");
+    await world.deploy(1, release);
+    assert.deepEqual([await world.state(), await world.findings("field_missing")], [{}, []]);
   });
 
   it("a field that a migration has removed is not reported", async () => {

@@ -10,6 +10,7 @@ import { topStackFrames } from "../../../base/errors.ts";
 import { type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import { ActiveVersion } from "../../state_machine/active_version.ts";
 import { beginSnapshot } from "../../state_machine/machine_snapshot.ts";
+import { addedFieldsReason } from "../../state_machine/state_machine_advice.ts";
 import { toStore } from "../../state_machine/store_adapter.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { DriverOptions } from "../driver_options.ts";
@@ -123,6 +124,9 @@ export class VersionTrial {
     copy.stamping?.useUpgradeStamp(this.#parts.stamper.upgradeStampFor(upgraded));
     const { term, logTimeMs } = this.#driver;
     activeVersion.upgradeTo(version, { index: index + 1, term, logTimeMs });
+    const { added } = copy.handlers!.edits.fields;
+    const isLastMigration = version === activeVersion.versions.newest;
+    if (isLastMigration && added.length > 0) throw new Error(addedFieldsReason(added));
   }
 
   async *#readInSlices(chunks: Iterator<Uint8Array, void>): AsyncGenerator<Uint8Array, void> {
