@@ -91,7 +91,7 @@ export const NOTE_CODES = [
   "work_failed",
   /** Work that failed earlier has been neither retried nor cancelled. */
   "work_unresolved",
-  /** An operator has paused effects in the whole cluster. */
+  /** An operator or a manual restore has paused effects in the whole cluster. */
   "work_paused",
   /** A migration threw in the leader's trial run, so the old state machine version stays active. */
   "migration_failed",

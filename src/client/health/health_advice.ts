@@ -267,7 +267,13 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         action("check_node", "look for a timer that runs too often or too long", "raft work ls"),
       ];
     case "work_paused":
-      return [action("check_node", "when the effects may run again", "raft work resume")];
+      return [
+        action(
+          "check_node",
+          "when the effects may run again, unless this cluster is a copy",
+          "raft work resume",
+        ),
+      ];
     case "effects_paused":
       return [
         action(

@@ -95,6 +95,10 @@ export class OperationTable {
     this.#definitions = all;
   }
 
+  get hasEffects(): boolean {
+    return this.#definitions.some(({ kind }) => kind === "effect");
+  }
+
   /** Returns the active definition of a name. */
   find(name: string, { kind, version }: Omit<OperationSelector, "values">): Operation {
     const isActive = (one: Operation): boolean => one.kind === kind && one.since <= version;

@@ -58,11 +58,31 @@ describe("a backup with pending timers and effects", () => {
       if (isManual) await world.document(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
       const automatic = `--bootstrap ${BACKUP} --cluster shop --restore latest --restore-after 0s`;
       const attempts = start(world, 2, isManual ? `--data ${SHARE}-data` : automatic);
+      if (isManual) {
+        assert.deepEqual(await doneAfter(world, DELAY_MS / 4), ["overdue"]);
+        await world.document("work resume");
+      }
       assert.deepEqual(await doneAfter(world, DELAY_MS / 2), ["audit", "mail", "overdue"]);
       assert.deepEqual(await doneAfter(world, DELAY_MS), ["audit", "later", "mail", "overdue"]);
       assert.deepEqual(attempts, original);
     });
   }
+
+  it("keeps the effects of a manual restore paused on every later leader", async () => {
+    const { world } = await backedUp();
+    const { output } = await world.run(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
+    assert.match(output, /raft work resume/);
+    const first = start(world, 2, `--data ${SHARE}-data`);
+    await world.pass(10_000);
+    world.stopNode(2);
+    const joiner = start(world, 3, `--cluster shop --join ${nodeAddress(2)}`);
+    const restarted = start(world, 2, `--data ${SHARE}-data`);
+    await world.pass(20_000);
+    await world.document("transfer 3");
+    await world.pass(10_000);
+    assert.deepEqual([first, restarted, joiner], [[], [], []]);
+    assert.match((await world.run("health --json")).output, /"work_paused"/);
+  });
 
   it("fires timers in a drill, but runs only the effects with runsInDrill", async () => {
     const { world, original } = await backedUp();
@@ -98,5 +118,8 @@ it("repeats the ids of overdue timers from a backup in an older format", async (
   await world.document(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
   startShop(2, `--data ${SHARE}-data`);
   await world.pass(10_000);
+  assert.deepEqual(ids[2], []);
+  await world.document("work resume");
+  await world.pass(1_000);
   assert.deepEqual([ids[1]!.length, ids[2]], [1, ids[1]]);
 });

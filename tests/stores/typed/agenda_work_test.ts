@@ -4,13 +4,19 @@ import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine, type TimerOptions } from "../../../mod.ts";
 import { FAILED_WORK_BYTES_MAX, FAILED_WORK_MAX } from "../../../src/base/limits.ts";
-import { AGENDA_FORMAT, APPLICATION_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
+import {
+  AGENDA_FORMAT,
+  APPLICATION_FORMAT,
+  FORMAT_MAX,
+  TYPED_FORMAT,
+} from "../../../src/base/types.ts";
 import type {
   DateReset,
   SteerRequest,
   WorkItem,
 } from "../../../src/core/state_machine/machine_agenda.ts";
 import type { StampContext } from "../../../src/core/state_machine/machine_stamping.ts";
+import { WorkControl } from "../../../src/stores/typed/leader/work_control.ts";
 import { decodeResponse, encodeRequest } from "../../../src/stores/typed/messages.ts";
 import { INTERNAL } from "../../../src/stores/typed/operations.ts";
 import type { TypedMachine } from "../../../src/stores/typed/typed_machine.ts";
@@ -370,5 +376,61 @@ describe("format 12", () => {
     fail(2);
     replica.steer("cancel", { name: "ring" });
     assert.equal((await replica.restored(APPLICATION_FORMAT)).work.droppedCount, 2);
+  });
+});
+
+describe("format 14", () => {
+  it("keeps the failed work beyond the earlier limit on bytes, also in a snapshot", async () => {
+    const replica = new Replica(13);
+    replica.run(shop.encode.break(true));
+    const charges = ["x".repeat(FAILED_WORK_BYTES_MAX / 3)];
+    for (const key of "abcd") replica.plan({ charges }, { key, at: 0 });
+    replica.fire(3);
+    replica.machine.useFormat(FORMAT_MAX);
+    replica.fire();
+    const restored = await replica.restored(FORMAT_MAX);
+    assert.deepEqual(restored.items().map(({ key }) => key), ["b", "c", "d"]);
+  });
+
+  it("retries each item of a long list once, in several entries", async () => {
+    const replica = new Replica(FORMAT_MAX);
+    const count = FAILED_WORK_MAX + 10;
+    replica.run(shop.encode.break(true));
+    for (let key = 0; key < count; key += 1) replica.plan({}, { key: `${key}`, at: 0 });
+    replica.fire(count);
+    // A pending timer with the same key makes the retry skip the first item.
+    replica.plan({}, { key: "0", afterMs: YEAR_MS });
+    let entries = 0;
+    const propose = (command: Uint8Array): Promise<Uint8Array> => {
+      entries += 1;
+      const result = replica.apply(replica.stamp(command));
+      // These items fail again before the next entry.
+      replica.fire(5);
+      return Promise.resolve(result);
+    };
+    const control = new WorkControl({ propose } as never, replica.machine.agenda, null as never);
+    const call = { action: "retry_work", name: "ring", requestId: "1" };
+    assert.deepEqual(await control.steer("retry", call), { changed: count - 1, skipped: 1 });
+    assert.equal(entries, 2);
+    const attempts = replica.items({ state: "failed" }).map(({ attempts }) => attempts);
+    assert.deepEqual(attempts, [1, ...Array(10).fill(2)]);
+  });
+});
+
+describe("the pause after a restore", () => {
+  for (const format of [9, AGENDA_FORMAT, FORMAT_MAX]) {
+    it(`is stored in a snapshot of format ${format}`, async () => {
+      const replica = new Replica(format);
+      assert.equal(replica.work.pauseAfterRestore(), true);
+      const restored = await replica.restored(format);
+      assert.deepEqual(restored.work.pause, { isAll: true, names: [] });
+      for (const { machine } of [replica, restored]) machine.useFormat(FORMAT_MAX);
+      assert.deepEqual(restored.machine.stateHash(), replica.machine.stateHash());
+    });
+  }
+
+  it("does not apply to a state machine without effects", () => {
+    const { work } = (defineStateMachine({}).create() as unknown as TypedMachine).agenda;
+    assert.deepEqual([work.pauseAfterRestore(), work.pause.isAll], [false, false]);
   });
 });

@@ -22,7 +22,7 @@ export interface WorkPage {
   readonly total: number;
   /** False if the data format is too old for failed work, retries and cancellations. */
   readonly isEnabled: boolean;
-  /** These two fields are absent before format 12. */
+  /** Absent before format 12. */
   readonly droppedCount?: number | undefined;
   readonly pause?: EffectPause | undefined;
 }

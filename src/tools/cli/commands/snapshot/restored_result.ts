@@ -29,6 +29,9 @@ interface RestoredNode extends RestoredDirectory {
   readonly machineKind: MachineKind | undefined;
 }
 
+const RESUME_EFFECTS_STEP = "the effects of a typed state machine are paused; unless this " +
+  "cluster is a copy, resume them after the start: raft work resume";
+
 export const aboveSetting = optional(integer({
   placeholder: "REVISION",
   summary: "Start new revisions above this number, such as the last revision that clients saw",
@@ -54,8 +57,8 @@ export async function restoredResult(
   const inTerm = index === from.lastIncludedIndex ? `, term ${term}` : "";
   const needs = machineVersionText(from.configuration);
   const { files } = await context.runtime();
-  const flag =
-    (needs !== "" || node.machineKind === MachineKind.custom ? " --state-machine FILE" : "") +
+  const hasOwnMachine = needs !== "" || node.machineKind === MachineKind.custom;
+  const flag = (hasOwnMachine ? " --state-machine FILE" : "") +
     flagsText(storeFlags(node.machineKind)) +
     credentialText(context, from.usesTls === true);
   const name = clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${shellQuote(clusterName)}`;
@@ -81,6 +84,7 @@ export async function restoredResult(
       `raft start --id N --cluster ${shellQuote(clusterName)} ` +
       `--join HOST:PORT --listen HOST:PORT${flag}`,
       COPY_SETTINGS_FIX,
+      ...hasOwnMachine ? [RESUME_EFFECTS_STEP] : [],
     ],
     notes: await isRootOwned(files, data) ? [rootOwnerNote(data)] : [],
   };
