@@ -3,10 +3,11 @@
  *
  * The globals are replaced only during the synchronous call, so other code never sees the
  * replacements. If a handler keeps a replaced function, that function returns real values after the
- * handler has returned.
+ * handler has returned. Two functions of node:crypto use the replaced `crypto` too.
  *
  * @module
  */
+import { redirectCryptoModule } from "../../base/runtime/crypto_module.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { copyContainers } from "./state/values.ts";
 
@@ -28,6 +29,8 @@ export interface LoggedValues {
   readonly seed: string | null;
   /** True if `structuredClone` accepts views of the state. */
   readonly clonesViews: boolean;
+  /** True if node:crypto uses the seed too. That would shift the random values of an older entry. */
+  readonly seedsCryptoModule?: boolean;
 }
 
 let current: LoggedValues | null = null;
@@ -125,6 +128,14 @@ function installGlobals(globals: Globals, { Date: RealDate }: Globals, methods: 
   }
 }
 
+let isCryptoModuleWrapped = false;
+
+function wrapCryptoModuleOnce(): void {
+  if (isCryptoModuleWrapped) return;
+  isCryptoModuleWrapped = true;
+  redirectCryptoModule(() => current?.seedsCryptoModule === true);
+}
+
 /** Undoes the replacement of the globals. Null while the real globals are installed. */
 let restoreGlobals: (() => void) | null = null;
 
@@ -138,6 +149,7 @@ export function leaveLoggedGlobals(): void {
 /** Calls `work` with the globals replaced. If `values` is null, the globals stay as they are. */
 export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () => Result): Result {
   if (values === null || current !== null) return work();
+  if (values.seedsCryptoModule) wrapCryptoModuleOnce();
   const methods = cryptoMethodOwner();
   if (known === null || !areGlobalsInstalled(known.real, methods)) {
     const { randomUUID, getRandomValues } = methods;

@@ -185,6 +185,9 @@ class MachineTest {
  * of the definition. `advance` waits up to one real second for each call of a replacement, and
  * rejects if the replacement throws an `AssertionError`.
  *
+ * Each handler that can change the state runs twice. If the runs differ, its command fails with the
+ * handler code `not_deterministic`.
+ *
  * The other testing tools treat timers and effects as follows:
  *
  * - `simulateStateMachine` also takes `effects`, but a replacement must not wait for real time or

@@ -85,6 +85,19 @@ describe("a development server", () => {
     assert.deepEqual(await world.state(), { rings: 1 });
   });
 
+  it("rejects the first command of a handler that is not deterministic", async () => {
+    const world = new DevelopmentWorld();
+    let outside = 0;
+    await world.edit(typedMachine(() => outside++));
+    const outcome = await world.outcomeOf(world.typedClient().store());
+    assert.equal(Object(outcome).handlerCode, "not_deterministic");
+    // The replay after a crash must reject the command too.
+    await world.pass(DETECTION_MS);
+    world.up(1, DEV);
+    await world.pass(DETECTION_MS);
+    assert.deepEqual(await world.valuesAt(1), []);
+  });
+
   it("shares no directory with other nodes", async () => {
     const world = new DevelopmentWorld();
     await world.form(1, `${TYPED} --data real`);

@@ -12,7 +12,8 @@ describe("a stored getter", () => {
     let reads = 0;
     const line = () => ({
       get total() {
-        return ++reads;
+        // The test runs each handler twice.
+        return Math.ceil(++reads / 2);
       },
     });
     const shop = defineStateMachine({ lines: [] as { total: number }[] })

@@ -47,6 +47,8 @@ export interface TransactionOptions {
   readonly onLostProperty?: ((locate: () => LostProperty) => void) | undefined;
   /** The hash of all earlier writes. A commit adds its changes to it. */
   readonly writes: { hash: number } | null;
+  /** Receives the handler's result and the next `writes.hash`. It can throw to prevent the commit. */
+  readonly review?: ((result: unknown, writeHash: number | undefined) => void) | undefined;
   /** Receives each part of the state that the handler reads. */
   readonly onRead?: PartListener | undefined;
 }
@@ -122,6 +124,20 @@ function findContainerPath(root: Container, wanted: Container): ValuePath {
   return ["state", ...keys.reverse()];
 }
 
+function hashAfterWrites(
+  before: number,
+  changes: readonly { readonly draft: Draft; readonly written: readonly Entry[] }[],
+  labelled: object[] | undefined,
+): number {
+  let sum = 0;
+  for (const { draft, written } of changes) {
+    const place = hashInteger(before, labels.get(draft.stored)!);
+    const hash = draft.hash(written, new ValueHasher(place, labelled));
+    if (hash !== 0) sum = sum + finishHash(hashInteger(place, hash)) | 0;
+  }
+  return sum === 0 ? before : hashInteger(before, sum);
+}
+
 class Transaction implements DraftOwner {
   isOpen = true;
   isQuerying: boolean;
@@ -186,10 +202,11 @@ class Transaction implements DraftOwner {
     } else this.#changedDrafts.add(draft);
   }
 
-  commit(target: TransactionTarget): void {
+  commit(target: TransactionTarget, result: unknown): void {
     this.#isCommitting = true;
     if (this.isStrict) this.#checkViews();
-    if (this.#changedDrafts.size === 0) return;
+    const { writes, review } = this.#options;
+    if (this.#changedDrafts.size === 0) return review?.(result, writes?.hash);
     let context: CopyContext | undefined;
     const validated = [...this.#changedDrafts].map((draft) => {
       const fromRoot = (path: ValuePath): ValuePath =>
@@ -208,16 +225,16 @@ class Transaction implements DraftOwner {
         throw new UnsupportedValueError(fromRoot(error.path), error.problem);
       }
     });
-    const { writes } = this.#options;
-    if (writes !== null) {
-      let sum = 0;
-      for (const { draft, written } of validated) {
-        const place = hashInteger(writes.hash, labels.get(draft.stored)!);
-        const hash = draft.hash(written, new ValueHasher(place));
-        if (hash !== 0) sum = sum + finishHash(hashInteger(place, hash)) | 0;
-      }
-      if (sum !== 0) writes.hash = hashInteger(writes.hash, sum);
+    const labelled: object[] | undefined = review && [];
+    const writeHash = writes ? hashAfterWrites(writes.hash, validated, labelled) : undefined;
+    try {
+      review?.(result, writeHash);
+    } catch (error) {
+      // A stored container may have been labelled too: a field that a development server filled.
+      for (const container of labelled!) labels.set(container, undefined);
+      throw error;
     }
+    if (writes !== null) writes.hash = writeHash!;
     for (const { draft, written } of validated) {
       target.beforeCommit(draft, written);
       assert(!this.#options.isReadOnly, "a query commits a change");
@@ -277,7 +294,7 @@ export function runTransaction<Result>(
   const depth = handlers.runningCount = openTransactions.push(transaction);
   try {
     const result = handler(transaction.toView(target.root));
-    transaction.commit(target);
+    transaction.commit(target, result);
     return result;
   } finally {
     closeTransactions(depth - 1);

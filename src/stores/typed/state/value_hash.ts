@@ -17,7 +17,7 @@ import { type Container, kindOf } from "./values.ts";
  * container enters the state, and snapshots store it. A path cannot serve instead: a shared
  * container has several, and the order in which a handler reads them can depend on the runtime.
  */
-export const labels: HiddenField<number> = hiddenField();
+export const labels: HiddenField<number | undefined> = hiddenField();
 
 const bits = new DataView(new ArrayBuffer(8));
 
@@ -35,10 +35,15 @@ export function hashPrimitive(hash: number, value: unknown): number {
 export class ValueHasher {
   readonly #salt: number;
   readonly #containersToHash: Container[] = [];
+  readonly #labelled: object[] | null;
 
-  /** `salt` gives different labels to equal values that are written at different places or times. */
-  constructor(salt = 0) {
+  /**
+   * `salt` gives different labels to equal values that are written at different places or times.
+   * `labelled` receives each container that gets a label.
+   */
+  constructor(salt = 0, labelled: object[] | null = null) {
     this.#salt = salt;
+    this.#labelled = labelled;
   }
 
   /** Uses no recursion, because a state can be deeper than the call stack. */
@@ -70,6 +75,7 @@ export class ValueHasher {
     if (known !== undefined) return hashInteger(hashInteger(hash, 5), known);
     // Every engine stores an integer of 30 bits without an allocation.
     labels.set(value, finishHash(hashInteger(this.#salt, hash)) >>> 2);
+    this.#labelled?.push(value);
     this.#containersToHash.push(value as Container);
     return hashInteger(hash, 6);
   }
