@@ -696,4 +696,8 @@ struct SignOfLife {
   isOverdrawn @7 :Bool;
   # True if the sender's log has taken the disk space of its next snapshot. False from an older
   # release.
+
+  lacksMemory @8 :Bool;
+  # True if the sender has too little free memory to take over leadership. False from an older
+  # release.
 }

@@ -879,6 +879,8 @@ export class SignOfLife extends __S {
     setDeclinesLeadership(value: boolean): void { __S.setBit(160, value, this); }
     getIsOverdrawn(): boolean { return __S.getBit(161, this); }
     setIsOverdrawn(value: boolean): void { __S.setBit(161, value, this); }
+    getLacksMemory(): boolean { return __S.getBit(162, this); }
+    setLacksMemory(value: boolean): void { __S.setBit(162, value, this); }
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }
 Hello._Recoveries = capnp.CompositeList(Recovery);

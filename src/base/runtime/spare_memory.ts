@@ -12,10 +12,13 @@ import type { MemoryReading } from "./runtime.ts";
  */
 export function spareMemoryBytes(
   reading: MemoryReading | null | undefined,
-  { share, bytesMin, bytesMax }: MemoryReserve,
+  reserve: MemoryReserve,
 ): number {
   if (!reading) return Infinity;
   const { limitBytes, usedBytes } = reading;
-  const reserveBytes = Math.min(Math.max(share * limitBytes, bytesMin), bytesMax);
-  return limitBytes - reserveBytes - usedBytes;
+  return limitBytes - reserveBytes(limitBytes, reserve) - usedBytes;
+}
+
+export function reserveBytes(limitBytes: number, reserve: MemoryReserve): number {
+  return Math.min(Math.max(reserve.share * limitBytes, reserve.bytesMin), reserve.bytesMax);
 }

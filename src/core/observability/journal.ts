@@ -52,6 +52,7 @@ const RECORDED_EVENTS = new Set([
   "one_copy_ended",
   "other_code",
   "priority_transfer",
+  "memory_transfer",
   "quarantine_deleted",
   "quota",
   "revision_raised",

@@ -20,10 +20,10 @@ export class GarbageCollector {
     this.#memory = memory;
   }
 
-  /** Returns false during the pause. `prepare` can create garbage, and its time counts too. */
-  collect(prepare?: () => void): boolean {
+  /** Returns false during the pause, unless it is urgent. `prepare` can create garbage, and its time counts too. */
+  collect(prepare?: () => void, isUrgent: boolean = false): boolean {
     const startMs = this.#clock.nowMs();
-    if (startMs < this.#nextMs) return false;
+    if (startMs < this.#nextMs && !isUrgent) return false;
     prepare?.();
     this.#memory.collectGarbage();
     const endMs = this.#clock.nowMs();

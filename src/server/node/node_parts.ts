@@ -47,9 +47,10 @@ import {
 import type { Store } from "../../core/state_machine/store.ts";
 import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
-import { KeyMemory } from "./key_memory.ts";
+import { MemoryGate } from "./memory_gate.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { LeaderPriorities } from "./leadership/leader_priorities.ts";
+import { MemoryTransfers } from "./leadership/memory_transfers.ts";
 import { OwnCandidacy } from "./leadership/own_candidacy.ts";
 import { PriorityTransfers } from "./leadership/priority_transfers.ts";
 import { CloneAlarm } from "./peers/clone_alarm.ts";
@@ -151,6 +152,7 @@ function createMemberParts(
       acceptance: port.acceptance,
       diskBytes: later().usageMeter.diskBytes,
       isOverdrawn: driver()?.diskSpace.isOverdrawn,
+      lacksMemory: later().memoryGate?.hasRoomToLead === false || later().memoryTransfers.isRecent,
       candidacy: later().priorities.areInUse ? later().ownCandidacy.report : undefined,
     }),
     onKeepalivesSent: () => later().priorityTransfers.startIfNeeded(),
@@ -316,11 +318,13 @@ function createPeerParts(deps: Deps & MemberParts & RecoveryParts & ClientParts)
   return { codeWarnings, cloneAlarm: alarm, ownProcess, peers };
 }
 
-/** These parts move leadership to a server with a higher leader priority. */
+/** These parts move leadership to a server with a higher leader priority, or with more memory. */
 interface LeadershipParts {
   readonly ownCandidacy: OwnCandidacy;
   readonly priorities: LeaderPriorities;
   readonly priorityTransfers: PriorityTransfers;
+  readonly memoryTransfers: MemoryTransfers;
+  readonly memoryGate: MemoryGate | null;
 }
 
 function createLeadershipParts(
@@ -330,7 +334,9 @@ function createLeadershipParts(
   const priorities = new LeaderPriorities({ ...deps, ownCandidacy });
   const calls = deps.machine.gate.store.calls && deps.leaderRunner;
   const priorityTransfers = new PriorityTransfers({ ...deps, ownCandidacy, priorities, calls });
-  return { ownCandidacy, priorities, priorityTransfers };
+  const memoryTransfers = new MemoryTransfers({ ...deps, priorityTransfers });
+  const memoryGate = createMemoryGate(deps, () => memoryTransfers.start());
+  return { ownCandidacy, priorities, priorityTransfers, memoryTransfers, memoryGate };
 }
 
 /** These parts monitor the node, for its status and its readiness checks. */
@@ -363,7 +369,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.revocationSync,
     deps.configuredPeers,
     keyValueStore === null ? {} : new QuotaWatch(deps, keyValueStore),
-    watchMemory(deps),
+    deps.runtime.memory ? new MemoryWatch({ ...deps, memory: deps.runtime.memory }) : {},
     gate.store.calls ?? {},
     deps.replacement,
     acceptanceWatch,
@@ -391,18 +397,16 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
   };
 }
 
-function watchMemory(deps: Deps): StatusSource {
+function createMemoryGate(deps: Deps, transferLeadership: () => boolean): MemoryGate | null {
   const { runtime: { memory }, machine: { gate }, clock, options, port } = deps;
-  if (memory === undefined) return {};
-  // An embedded node shares its memory with an application, so it never rejects keys.
+  // An embedded node shares its memory with an application, so it never rejects writes.
   const isEmbedded = options.commandLine === undefined;
-  if (isEmbedded) return new MemoryWatch({ ...deps, memory, keyMemory: null });
+  if (memory === undefined || isEmbedded) return null;
   const collector = port.memory.largeRequests.collector = new GarbageCollector(clock, memory);
   const store = gate.store.memory;
-  const keyMemory = store && new KeyMemory({ ...deps, memory, collector, store });
-  if (keyMemory !== null) {
-    gate.memoryRefusal = (command) => keyMemory.refusal(command);
-    gate.withinMemory = (chunks) => keyMemory.collectDuringRestore(chunks);
-  }
-  return new MemoryWatch({ ...deps, memory, keyMemory });
+  if (store === null) return null;
+  const memoryGate = new MemoryGate({ ...deps, memory, collector, store, transferLeadership });
+  gate.memoryRefusal = (command, idBytes) => memoryGate.refusal(command, idBytes);
+  gate.withinMemory = (chunks) => memoryGate.collectDuringRestore(chunks);
+  return memoryGate;
 }

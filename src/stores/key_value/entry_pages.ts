@@ -50,6 +50,20 @@ export interface KeyValueEntry {
   readonly attachment: KeyAttachment | null;
 }
 
+/** A supply of memory whose free space serves only one purpose. */
+export interface MemoryPool {
+  /** Returns the new memory, in bytes, that the pool needs to supply `amount` of its units. */
+  growthFor(amount: number): number;
+}
+
+export interface MemoryDemand {
+  readonly pool: MemoryPool;
+  readonly amount: number;
+}
+
+/** Supplies bytes for separate allocations, and so never has free space. */
+export const HEAP: MemoryPool = { growthFor: (bytes) => bytes };
+
 const UNIT_BYTES = 16;
 const SLOT_BYTES_MAX = 16 * 1024;
 
@@ -148,6 +162,12 @@ export class EntryPages {
   readonly #deferredFrees: EntryId[] = [];
   #pinCount = 0;
   #allocatedBytes = 0;
+  /** For each size class, a pool whose unit is one slot. */
+  readonly #slotPools: MemoryPool[] = SLOT_SIZES.map((_, sizeClass) => ({
+    growthFor: (count) => this.#slotGrowth(sizeClass, count),
+  }));
+  /** The pool of the copy pages, whose unit is one byte. */
+  readonly #copyPool: MemoryPool = { growthFor: (bytes) => this.#copyGrowth(bytes) };
 
   /** `pagesMax` limits the number of slot pages. Only tests lower it. */
   constructor(pagesMax: number = PAGES_MAX) {
@@ -173,6 +193,15 @@ export class EntryPages {
     if (this.#deferredFrees.length === 0 || this.#pinCount > 0) return false;
     this.#freeSomeDeferred();
     return true;
+  }
+
+  /** Returns what `allocate` or `copy` needs for an entry of this size. */
+  demandOf(purpose: "entry" | "copy", keyBytes: number, valueBytes: number): MemoryDemand {
+    const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
+    const amount = (size + UNIT_BYTES - 1) & -UNIT_BYTES;
+    if (size > SLOT_BYTES_MAX) return { pool: HEAP, amount };
+    if (purpose === "copy") return { pool: this.#copyPool, amount };
+    return { pool: this.#slotPools[sizeClassOf(size)]!, amount: 1 };
   }
 
   /** Initializes only the key and value lengths. */
@@ -495,6 +524,23 @@ export class EntryPages {
       if (difference !== 0) return difference;
     }
     return keyBytes - key.length;
+  }
+
+  #slotGrowth(sizeClass: number, count: number): number {
+    const slotsPerPage = Math.floor(PAGE_BYTES / SLOT_SIZES[sizeClass]!);
+    let missing = count;
+    for (const number of this.#pagesWithFreeSlots[sizeClass]!) {
+      missing -= slotsPerPage - this.#pages[number]!.entryCount;
+      if (missing <= 0) return 0;
+    }
+    return PAGE_BYTES * Math.ceil(missing / slotsPerPage);
+  }
+
+  #copyGrowth(bytes: number): number {
+    if (this.#copyPage.unusedOffset + bytes <= PAGE_BYTES) return 0;
+    // A copy that does not fit leaves the end of its page unused.
+    const pageCount = Math.ceil(bytes / (PAGE_BYTES - SLOT_BYTES_MAX));
+    return PAGE_BYTES * (this.#spareCopyPage === null ? pageCount : pageCount - 1);
   }
 
   #removeAttachment(id: EntryId): void {

@@ -29,7 +29,13 @@ import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../base/limit
 import type { Bytes, Index } from "../../base/types.ts";
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
-import { type EntryId, type EntryPages, type KeyValueEntry, NO_ENTRY } from "./entry_pages.ts";
+import {
+  type EntryId,
+  type EntryPages,
+  type KeyValueEntry,
+  type MemoryPool,
+  NO_ENTRY,
+} from "./entry_pages.ts";
 import type { KeyOrder } from "./key_order.ts";
 
 /** Each change counts this overhead, plus its previous key and value, towards the size limit. */
@@ -40,6 +46,8 @@ const RELEASES_PER_CHANGE = 32;
 
 /** Must be a power of two. */
 const RING_INITIAL = 256;
+/** The size of one change in all arrays of the ring. */
+const RING_SLOT_BYTES = 29;
 
 /**
  * Indexed by the code in snapshots. Code 3 is a put that follows an expiry of the same key in the
@@ -108,6 +116,9 @@ export class KeyValueHistory {
    * A log entry's revision minus its index. Only an import raises it above 0 (cluster format 5).
    */
   revisionOffset = 0;
+
+  /** The pool of the ring, whose unit is one change. */
+  readonly ringPool: MemoryPool = { growthFor: (count) => this.#ringGrowth(count) };
 
   #pages: EntryPages;
   #keyOrder: KeyOrder;
@@ -183,6 +194,10 @@ export class KeyValueHistory {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  get ringBytes(): number {
+    return RING_SLOT_BYTES * (this.#ringMask + 1);
   }
 
   get bounds(): HistoryBounds {
@@ -535,6 +550,14 @@ export class KeyValueHistory {
   #subtractHash(slot: number): void {
     this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
     this.#emptyValuesHash = (this.#emptyValuesHash - this.#keyHashesOfEmptyValues[slot]!) | 0;
+  }
+
+  #ringGrowth(count: number): number {
+    const usedCount = this.#nextChangeNumber - this.#firstUnfreedChange;
+    const neededCount = Math.min(usedCount + count, this.#changesMax);
+    let bytes = this.ringBytes;
+    while (bytes < RING_SLOT_BYTES * neededCount) bytes *= 2;
+    return bytes - this.ringBytes;
   }
 
   #grow(): void {

@@ -12,7 +12,7 @@ import { unreachable } from "../../base/assert.ts";
 import { counted } from "../../base/counted.ts";
 import { RefusedError } from "../../base/errors.ts";
 import { describeQuotaUsage, quotaFix } from "../../core/state_machine/state_machine_advice.ts";
-import type { KvLifetime, KvOperation } from "../../core/wire/messages/kv_messages.ts";
+import type { KvOperation } from "../../core/wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import type { Fullness } from "./key_value_settings.ts";
@@ -29,7 +29,7 @@ const NEAR_SHARE = { from: 0.9, until: 0.85 };
 
 /** The estimated overhead per key, and (`EXPIRY_BYTES`) per lease and per expiring key. */
 const KEY_BYTES = 64;
-const EXPIRY_BYTES = 256;
+export const EXPIRY_BYTES = 256;
 
 /**
  * Until the store is full, a write may exceed the quota by this much, so small commands need no
@@ -37,19 +37,10 @@ const EXPIRY_BYTES = 256;
  */
 const SLACK_BYTES = 64 * 1024;
 
-/** At the memory limit, an overwrite may still add this much. */
-const OVERWRITE_GROWTH_BYTES = 64;
-/** At the memory limit, a key with a lease may be the key of a lock up to this size. */
-const LOCK_BYTES_MAX = 1024;
-
 interface Put {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
-  readonly lifetime?: KvLifetime;
 }
-
-/** Returns how many bytes a put adds. */
-type PutGrowth = (data: KeyValueData, put: Put) => number;
 
 export interface QuotaState {
   readonly usedBytes: number;
@@ -59,9 +50,12 @@ export interface QuotaState {
 }
 
 /** Returns the size of the store for its quota, with a fixed overhead for each key and expiry. */
-export function storeBytes({ table, leases }: KeyValueData): number {
-  return table.contentBytes + KEY_BYTES * table.count +
-    EXPIRY_BYTES * (leases.count + leases.attachmentCount);
+export function storeBytes(data: KeyValueData): number {
+  return data.table.contentBytes + KEY_BYTES * data.table.count + expiryBytes(data);
+}
+
+export function expiryBytes({ leases }: KeyValueData): number {
+  return EXPIRY_BYTES * (leases.count + leases.attachmentCount);
 }
 
 export function quotaState(data: KeyValueData): QuotaState {
@@ -99,48 +93,24 @@ export function addsData(data: KeyValueData, bytes: Uint8Array): boolean {
   return commandGrowth(data, bytes) !== null;
 }
 
-/** Implements `StoreMemory.growth`. */
-export function memoryGrowth(data: KeyValueData, bytes: Uint8Array, isStrict: boolean): number {
-  return commandGrowth(data, bytes, (_, put) => putMemoryGrowth(data, put, isStrict)) ?? 0;
-}
-
-function putMemoryGrowth(data: KeyValueData, put: Put, isStrict: boolean): number {
-  const { table, table: { history } } = data;
-  const growth = putGrowth(data, put);
-  const found = table.find(put.key);
-  if (found === NO_ENTRY) {
-    const mayBeLock = put.lifetime?.type === "lease" && growth <= LOCK_BYTES_MAX;
-    return mayBeLock && !isStrict ? 0 : KEY_BYTES + growth;
-  }
-  // The history keeps a copy of the old value, and frees older ones only at its size limit.
-  const oldBytes = table.contentBytesOf(found);
-  const growsHistory = history.isOn && history.bytes + 2 * oldBytes < history.bounds.bytesMax;
-  if (isStrict && growsHistory && oldBytes > LOCK_BYTES_MAX) return growth + oldBytes;
-  return growth <= OVERWRITE_GROWTH_BYTES ? 0 : growth;
-}
-
 function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
   return fullness === FULL ? Math.ceil(usedBytes - FULL_SHARE.until * quotaBytes) + 1 : 0;
 }
 
 /** Returns how many bytes a command can add, or null if the quota does not apply to it. */
-function commandGrowth(
-  data: KeyValueData,
-  bytes: Uint8Array,
-  growthOf: PutGrowth = putGrowth,
-): number | null {
+function commandGrowth(data: KeyValueData, bytes: Uint8Array): number | null {
   const command = tryDecode(() => decodeKvCommand(bytes));
   // The state machine will reject the command when it is applied.
   if (command === null) return null;
   switch (command.type) {
     case "put":
-      return growthOf(data, command);
+      return putGrowth(data, command);
     case "increment":
     case "leaseGrant":
     case "leaseGrantAs":
       return 0;
     case "transaction":
-      return stepsGrowth(data, [command], growthOf);
+      return stepsGrowth(data, [command]);
     case "delete":
     case "deletePrefix":
     case "leaseKeepAlive":
@@ -156,17 +126,13 @@ function commandGrowth(
   }
 }
 
-function stepsGrowth(
-  data: KeyValueData,
-  steps: readonly KvOperation[],
-  growthOf: PutGrowth,
-): number | null {
+function stepsGrowth(data: KeyValueData, steps: readonly KvOperation[]): number | null {
   let sum: number | null = null;
   for (const step of steps) {
     let growth: number | null = null;
-    if (step.type === "put") growth = growthOf(data, step);
+    if (step.type === "put") growth = putGrowth(data, step);
     else if (step.type === "transaction") {
-      const branches = [step.then, step.else].map((branch) => stepsGrowth(data, branch, growthOf));
+      const branches = [step.then, step.else].map((branch) => stepsGrowth(data, branch));
       const growths = branches.filter((branch) => branch !== null);
       if (growths.length > 0) growth = Math.max(...growths);
     }

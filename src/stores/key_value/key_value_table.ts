@@ -19,7 +19,14 @@ import {
   hashInteger,
   hashKey,
 } from "../../core/state_machine/content_hash.ts";
-import { type EntryId, EntryPages, type KeyValueEntry, NO_ENTRY } from "./entry_pages.ts";
+import {
+  type EntryId,
+  EntryPages,
+  type KeyValueEntry,
+  type MemoryDemand,
+  type MemoryPool,
+  NO_ENTRY,
+} from "./entry_pages.ts";
 import { KeyCursor, KeyOrder, type KeyRun } from "./key_order.ts";
 import { endOfRange, isOneKey } from "../../client/key_value/key_range.ts";
 import { type ChangeOp, KeyValueHistory } from "./key_value_history.ts";
@@ -30,6 +37,8 @@ export { type EntryId, type KeyValueEntry, NO_ENTRY };
 const PART_BITS = 8;
 const PARTS = 1 << PART_BITS;
 const SLOTS_INITIAL = 8;
+/** The memory of one slot of the index, with an estimate for the key order, which grows with it. */
+const INDEX_SLOT_BYTES = 24;
 
 /** Restored keys enter the index in groups, so that their CPU cache misses overlap. */
 const RESTORE_GROUP_KEYS = 128;
@@ -61,6 +70,13 @@ interface WrittenFields {
   generation: number;
   /** The number of the history change that writes the entry. */
   change: number;
+}
+
+/** What the commands that are not applied yet may do to a key. */
+interface PendingChanges {
+  readonly mayMove: boolean;
+  /** The largest value that they write, or undefined if they write none. */
+  readonly pendingValueBytes: number | undefined;
 }
 
 type ValueRange = Pick<PlainPut, "valueStart" | "valueEnd">;
@@ -117,6 +133,31 @@ export class KeyValueTable {
   /** Includes unused space. */
   get pageBytes(): number {
     return this.#pages.bytes;
+  }
+
+  /** The memory of the entries, the index, the key order and the history. */
+  get memoryBytes(): number {
+    return this.#pages.bytes + this.#keyIndex.bytes + this.history.ringBytes;
+  }
+
+  /** Returns the most that a put can need. */
+  demandsOfPut(key: Uint8Array, valueBytes: number, pending: PendingChanges): MemoryDemand[] {
+    const pages = this.#pages;
+    const found = this.find(key);
+    const isNew = found === NO_ENTRY;
+    const demands: MemoryDemand[] = [];
+    if (isNew) demands.push({ pool: this.#keyIndex.poolOf(hashKey(HASH_SEED, key)), amount: 1 });
+    if (isNew || pending.mayMove || !pages.fits(found, valueBytes)) {
+      demands.push(pages.demandOf("entry", key.length, valueBytes));
+    }
+    if (!this.history.isOn) return demands;
+    demands.push({ pool: this.history.ringPool, amount: 1 });
+    const oldValues = [isNew ? undefined : pages.valueBytes(found), pending.pendingValueBytes]
+      .filter((bytes) => bytes !== undefined);
+    if (oldValues.length > 0) {
+      demands.push(pages.demandOf("copy", key.length, Math.max(...oldValues)));
+    }
+    return demands;
   }
 
   find(key: Uint8Array): EntryId {
@@ -570,7 +611,9 @@ class KeyIndex {
   readonly #pages: EntryPages;
   readonly #partitions: (Int32Array | null)[] = Array.from({ length: PARTS }, () => null);
   readonly #partitionEntryCounts = new Uint32Array(PARTS);
+  readonly #pools: MemoryPool[] = [];
   #count: number;
+  #slotCount = SLOTS_INITIAL * PARTS;
 
   /** Only a placeholder table passes `count`. */
   constructor(pages: EntryPages, count = 0) {
@@ -580,6 +623,23 @@ class KeyIndex {
 
   get count(): number {
     return this.#count;
+  }
+
+  get bytes(): number {
+    return INDEX_SLOT_BYTES * this.#slotCount;
+  }
+
+  /** Returns the pool of a key's partition, whose unit is one key. */
+  poolOf(hash: number): MemoryPool {
+    const part = hash & (PARTS - 1);
+    return this.#pools[part] ??= { growthFor: (count) => this.#growthOf(part, count) };
+  }
+
+  #growthOf(part: number, count: number): number {
+    const slots = (this.#partitions[part]?.length ?? 2 * SLOTS_INITIAL) / 2;
+    let neededSlots = slots;
+    while (3 * neededSlots < 4 * (this.#partitionEntryCounts[part]! + count)) neededSlots *= 2;
+    return INDEX_SLOT_BYTES * (neededSlots - slots);
   }
 
   find(hash: number, bytes: Uint8Array, start: number, end: number): EntryId {
@@ -611,6 +671,7 @@ class KeyIndex {
     let slots = SLOTS_INITIAL;
     while (3 * slots * PARTS < 4 * count) slots *= 2;
     if (slots === SLOTS_INITIAL) return;
+    this.#slotCount = slots * PARTS;
     for (let part = 0; part < PARTS; part += 1) this.#partitions[part] = new Int32Array(2 * slots);
   }
 
@@ -621,6 +682,7 @@ class KeyIndex {
     if (pairs === null) this.#partitions[part] = pairs = new Int32Array(2 * SLOTS_INITIAL);
     // Keep the load factor at or below 3/4.
     if (8 * this.#partitionEntryCounts[part]! >= 3 * pairs.length) {
+      this.#slotCount += pairs.length / 2;
       this.#partitions[part] = pairs = growPartition(pairs);
     }
     insertIntoPartition(pairs, hash, id);

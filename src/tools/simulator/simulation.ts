@@ -20,6 +20,7 @@ import {
 } from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
 import { allFaultKinds } from "./faults/fault_table.ts";
+import { SimulatedMemory } from "./faults/memory.ts";
 import { SimulatedFaults } from "./faults/simulated_faults.ts";
 import { drawVictims } from "./faults/witness.ts";
 import { drawPlan, type SimulationPlan } from "./simulation_plan.ts";
@@ -135,6 +136,7 @@ class Simulation {
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
+      ...plan.faults.kinds.includes("memory_short") && { memoryOf: () => new SimulatedMemory() },
       answersApi: answersApi || subject?.answersApi === true,
       answersEtcd: answersApi || (parties?.etcdWatcherCount ?? 0) > 0,
       requestIdsMax: parties?.requestIdsMax,

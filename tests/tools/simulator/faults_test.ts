@@ -55,6 +55,7 @@ const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
   "sync_error": [/the next sync of node \d fails/, /node \d stops: .*input or output/, /starts/],
   "disk_errors": [/(writes|reads) of node \d fail/, /stops: .*input or output error/, /starts/],
   "disk_full": [/disks of nodes [\d, ]+ are full for \d+ ms, -?\d+ bytes left/],
+  "memory_short": [/nodes [\d, ]+ are short of memory/],
   "early_write_back": [/kernels write back early/],
   "bit_rot": [/bit flip on the disk of node \d/, /node \d starts|stops: .* is damaged/],
   "clock_step": [/clock of node \d jumps by/],

@@ -177,7 +177,7 @@ export class AdmissionControl {
     const error = isRestricted
       ? overdrawnError(gate.store.database !== null)
       : gate.capacityError(commandId, command);
-    if (error === null) return null;
+    if (!(error instanceof RefusedError)) return error;
     // The command may be a retry that a previous leader has already appended. It would then be
     // applied, so a definite rejection would be wrong.
     if (!this.#hasAppliedEarlierTerms) {

@@ -234,6 +234,7 @@ const KEEPALIVE = unionMember(
     connectedVoters: uint16,
     declinesLeadership: bool,
     isOverdrawn: bool,
+    lacksMemory: bool,
   }),
 );
 

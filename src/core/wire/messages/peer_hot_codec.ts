@@ -22,7 +22,7 @@
  *     48  intervalMs (32 bits)
  *     52  acceptance (16 bits), diskScale (16 bits)
  *     56  leaderPriority (16 bits), connectedVoters (16 bits); this word is optional
- *     60  declinesLeadership (1 bit), isOverdrawn (1 bit)
+ *     60  declinesLeadership (1 bit), isOverdrawn (1 bit), lacksMemory (1 bit)
  * ```
  *
  * @module
@@ -113,6 +113,8 @@ export interface Keepalive {
   readonly candidacy?: Candidacy | undefined;
   /** True if the sender's log has taken the space of its next snapshot. Otherwise omitted. */
   readonly isOverdrawn?: boolean | undefined;
+  /** True if the sender has too little free memory to take over leadership. Otherwise omitted. */
+  readonly lacksMemory?: boolean | undefined;
 }
 
 /** Only the index range of `message.entries` is used. */
@@ -323,8 +325,8 @@ export function readAppendAccepted(frame: Uint8Array): AppendEntriesAccepted | n
 }
 
 export function encodeKeepalive(message: Keepalive): Uint8Array {
-  const { candidacy, isOverdrawn } = message;
-  const isLong = candidacy !== undefined || isOverdrawn === true;
+  const { candidacy, isOverdrawn, lacksMemory } = message;
+  const isLong = candidacy !== undefined || isOverdrawn === true || lacksMemory === true;
   const frame = new Uint8Array(isLong ? LONG_KEEPALIVE_BYTES : KEEPALIVE_BYTES);
   putEnvelope(frame, 0, frame.length, isLong ? LONG_KEEPALIVE : KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
@@ -337,6 +339,7 @@ export function encodeKeepalive(message: Keepalive): Uint8Array {
     frame[60] = Number(candidacy.declinesLeadership);
   }
   if (isOverdrawn) frame[60]! |= 2;
+  if (lacksMemory) frame[60]! |= 4;
   sealFrame(frame);
   return frame;
 }
@@ -358,6 +361,7 @@ export function readKeepalive(frame: Uint8Array): Keepalive | null {
     connectedVoters: candidacyCodes >>> 16,
     declinesLeadership: isLong && (frame[60]! & 1) === 1,
     isOverdrawn: isLong && (frame[60]! & 2) === 2,
+    lacksMemory: isLong && (frame[60]! & 4) === 4,
   });
 }
 
@@ -371,6 +375,7 @@ interface WireKeepalive {
   readonly connectedVoters: number;
   readonly declinesLeadership: boolean;
   readonly isOverdrawn: boolean;
+  readonly lacksMemory: boolean;
 }
 
 export function keepaliveFromWire(wire: WireKeepalive): Keepalive {
@@ -386,5 +391,6 @@ export function keepaliveFromWire(wire: WireKeepalive): Keepalive {
     ...(acceptance !== "open" && { acceptance }),
     ...(hasCandidacy && { candidacy: { leaderPriority, connectedVoters, declinesLeadership } }),
     ...(wire.isOverdrawn && { isOverdrawn: true }),
+    ...(wire.lacksMemory && { lacksMemory: true }),
   };
 }

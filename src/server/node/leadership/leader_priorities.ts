@@ -64,6 +64,7 @@ export class LeaderPriorities {
     // check. That alone must not restart a server's wait.
     const keepsUp = unfitness === "log_behind" && matchIndexOf(driver, id) >= this.#olderLastIndex;
     if (unfitness !== null && !keepsUp) return unfitness;
+    if (transport.stateOf(id)?.lacksMemory) return "no_memory";
     const candidacy = transport.stateOf(id)?.candidacy;
     if (candidacy === undefined) return "unreported";
     if (candidacy.declinesLeadership) return "declines";

@@ -11,7 +11,7 @@ import type { Unfitness } from "./target_fitness.ts";
 
 export type DeclineReason = "stopping" | "effects_paused" | "request" | "failure";
 
-export type TargetObstacle = Unfitness | "unreported" | "declines" | "few_connections";
+export type TargetObstacle = Unfitness | "no_memory" | "unreported" | "declines" | "few_connections";
 
 export type LeaderObstacle =
   | "diverged"
@@ -27,6 +27,7 @@ const OBSTACLES: Readonly<Record<Obstacle, string>> = {
   "unreachable": "it does not respond to the leader; check the node and its network",
   "not_accepting": "it accepts no new clients; check its certificate and its connection limit",
   "no_space": "its disk is full; free space on it",
+  "no_memory": "it is short of memory; raise its memory limit, or delete data",
   "wrong_state": "its state machine is stuck or has diverged; follow the advice of raft health",
   "apply_behind": "its state machine is behind; wait until it has caught up",
   "log_behind": "its log is behind; wait until it has caught up",

@@ -64,6 +64,22 @@ export class PriorityTransfers {
     });
   }
 
+  /** True if nothing prevents a transfer that is not urgent. */
+  mayTransfer(driver: DriverLoop): boolean {
+    return !this.#isAttempting && this.#ownObstacle(driver) === null;
+  }
+
+  /** Runs `transfer` after a short wait for the leader's open work. Never rejects. */
+  async runPaused(transfer: () => Promise<void>): Promise<void> {
+    const { calls, clock, leaderRunner } = this.#deps;
+    this.#isAttempting = true;
+    const endMs = clock.nowMs() + PAUSE_MS;
+    const pause = { transactionsMs: endMs, callsMs: endMs, awaitsReaders: true };
+    const attempt = calls?.whilePaused(transfer, pause) ?? leaderRunner?.afterPreparing(transfer);
+    await (attempt ?? transfer()).catch(() => {});
+    this.#isAttempting = false;
+  }
+
   #scheduleCheck(driver: DriverLoop): void {
     this.#deps.timers.setTimer(() => {
       this.#scheduleCheck(driver);
@@ -116,10 +132,9 @@ export class PriorityTransfers {
 
   /** Never rejects. */
   async #attempt(driver: DriverLoop, target: NodeId): Promise<void> {
-    const { calls, clock, leaderRunner, logger } = this.#deps;
+    const { calls, logger } = this.#deps;
     const { term } = driver;
     this.#waits.recordAttempt(target);
-    this.#isAttempting = true;
     const transfer = async (): Promise<void> => {
       const isStillPreferred = driver.term === term &&
         this.#preferredServers(driver).includes(target);
@@ -135,11 +150,7 @@ export class PriorityTransfers {
       });
       await driver.transferLeadership(target);
     };
-    const endMs = clock.nowMs() + PAUSE_MS;
-    const pause = { transactionsMs: endMs, callsMs: endMs, awaitsReaders: true };
-    const attempt = calls?.whilePaused(transfer, pause) ?? leaderRunner?.afterPreparing(transfer);
     // After a failed transfer, the doubled wait leads to the next attempt.
-    await (attempt ?? transfer()).catch(() => {});
-    this.#isAttempting = false;
+    await this.runPaused(transfer);
   }
 }

@@ -9,11 +9,10 @@ import type { Note } from "../../../base/note_codes.ts";
 import type { MemoryGauge, MemoryReading } from "../../../base/runtime/runtime.ts";
 import { formatSize } from "../../../core/config/units.ts";
 import type { Dependencies } from "../dependencies.ts";
-import type { KeyMemory } from "../key_memory.ts";
+import type { MemoryGate } from "../memory_gate.ts";
 
 /** The interval between measurements. It is short if the node may have to collect garbage soon. */
 const CHECK_MS = { far: 1_000, near: 25 };
-const NEAR_SHARE = 0.5;
 /** The note outlasts a peak or a rejection by this time, so that a periodic health check sees it. */
 const SHOWN_MS = 10_000;
 /** A use that often crosses the threshold must not fill the log. */
@@ -21,8 +20,8 @@ const LOG_INTERVAL_MS = 600_000;
 
 type Deps = Dependencies<"clock" | "logger" | "timers" | "port"> & {
   readonly memory: MemoryGauge;
-  /** Null unless the node limits the growth of its keys. */
-  readonly keyMemory: KeyMemory | null;
+  /** Null unless the node limits the growth of its state. */
+  readonly memoryGate: MemoryGate | null;
 };
 
 export class MemoryWatch {
@@ -38,12 +37,12 @@ export class MemoryWatch {
   }
 
   get notes(): Note[] {
-    const { clock, keyMemory } = this.#deps;
+    const { clock, memoryGate } = this.#deps;
     const isRecent = ({ atMs }: { readonly atMs: number }): boolean =>
       clock.nowMs() - atMs < SHOWN_MS;
     if (this.#low === null || !isRecent(this.#low)) return [];
-    const rejected = keyMemory?.isRefusing
-      ? "new keys"
+    const rejected = memoryGate?.isRefusing
+      ? "new data"
       : isRecent(this.#rejections)
       ? "large requests"
       : null;
@@ -52,17 +51,18 @@ export class MemoryWatch {
   }
 
   #check(): void {
-    const { clock, logger, timers, port, memory, keyMemory } = this.#deps;
-    keyMemory?.update();
+    const { clock, logger, timers, port, memory, memoryGate } = this.#deps;
+    memoryGate?.update();
     const reading = memory.read();
     const share = reading === null ? 0 : reading.usedBytes / reading.limitBytes;
-    const isNear = keyMemory !== null && share >= NEAR_SHARE;
+    const freeBytes = reading === null ? Infinity : reading.limitBytes - reading.usedBytes;
+    const isNear = memoryGate !== null && memory.ownBytes() >= freeBytes;
     timers.setTimer(() => this.#check(), isNear ? CHECK_MS.near : CHECK_MS.far);
     const atMs = clock.nowMs();
     const count = port.limitReports.rejectionCounts.memory;
     const hasRejected = count > this.#rejections.count;
     if (hasRejected) this.#rejections = { count, atMs };
-    const isLow = share >= MEMORY_LOW_SHARE || hasRejected || keyMemory?.isRefusing === true;
+    const isLow = share >= MEMORY_LOW_SHARE || hasRejected || memoryGate?.isRefusing === true;
     if (reading === null || !isLow) return;
     this.#low = { reading, atMs };
     if (share < MEMORY_LOW_SHARE || atMs - this.#loggedAtMs < LOG_INTERVAL_MS) return;

@@ -76,6 +76,11 @@ export class StateStore {
     return withCleanup(chunks, () => this.#openSnapshots.delete(reference));
   }
 
+  /** Frees the state before `restore`. No transaction may run until then. */
+  drop(): void {
+    this.#root = {};
+  }
+
   /** Returns the `meta` of the snapshot. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
     const { root, meta } = await decodeSnapshot(chunks);

@@ -18,6 +18,7 @@ import * as crashes from "./crashes.ts";
 import * as disks from "./disks.ts";
 import type { FaultAction } from "./fault_context.ts";
 import * as leadership from "./leadership.ts";
+import * as memory from "./memory.ts";
 import * as network from "./network.ts";
 import * as witness from "./witness.ts";
 
@@ -68,6 +69,7 @@ export type FaultKind =
   | "damaged_rejoin"
   | "forgotten_connections"
   | "narrow_link"
+  | "memory_short"
   | "witness_call"
   | "witness_base"
   | "witness_rest"
@@ -122,6 +124,7 @@ export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   "damaged_rejoin": disks.damagedRejoin,
   "forgotten_connections": network.droppedConnections,
   "narrow_link": network.lowBandwidthLink,
+  "memory_short": memory.memoryShort,
   "witness_call": witness.witnessCall,
   "witness_base": witness.witnessBase,
   "witness_rest": witness.witnessRest,
@@ -136,9 +139,9 @@ export const witnessFaultKinds: readonly FaultKind[] = allFaultKinds.filter((kin
   kind.startsWith("witness_")
 );
 
-/** The fault kinds that do not need a witness. */
+/** The fault kinds that need neither a witness nor nodes with a memory limit. */
 export const faultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
-  !witnessFaultKinds.includes(kind)
+  !witnessFaultKinds.includes(kind) && kind !== "memory_short"
 );
 
 /** These kinds need the simulated network to split every byte stream into frames. */

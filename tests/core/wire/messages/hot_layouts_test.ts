@@ -144,8 +144,8 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife, candidacy });
   });
 
-  it("the keepalive of an overdrawn node", () => {
-    const signOfLife = { receivedBytes: 2, intervalMs: 3, isOverdrawn: true };
+  it("the keepalive of a node that lacks space and memory", () => {
+    const signOfLife = { receivedBytes: 2, intervalMs: 3, isOverdrawn: true, lacksMemory: true };
     const frame = encodePeerMessage({ type: "signOfLife", ...signOfLife });
     assert.deepEqual(fieldsOf(viewFramed(frame, peer), peer.body), { signOfLife });
     assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife });
@@ -153,7 +153,13 @@ describe("the fast path agrees with the schema for", () => {
 
   it("a keepalive with a candidacy, in the shorter layout of release 0.7.0", () => {
     const current = layouts.peerSignOfLifeLayout;
-    const added = ["leaderPriority", "connectedVoters", "declinesLeadership", "isOverdrawn"];
+    const added = [
+      "leaderPriority",
+      "connectedVoters",
+      "declinesLeadership",
+      "isOverdrawn",
+      "lacksMemory",
+    ];
     const unchecked = current.body.unchecked.filter(({ name }) => !added.includes(name));
     const layout = { ...current, dataWords: 2, body: { ...current.body, unchecked } };
     const fields = peer.body.fields.map((field) =>

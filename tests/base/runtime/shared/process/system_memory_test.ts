@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { describe, it } from "node:test";
-import { KEYS_RESERVE, WORK_RESERVE } from "../../../../../src/base/limits.ts";
+import { STATE_RESERVE, WORK_RESERVE } from "../../../../../src/base/limits.ts";
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import { SystemMemory } from "../../../../../src/base/runtime/shared/process/system_memory.ts";
 import { spareMemoryBytes } from "../../../../../src/base/runtime/spare_memory.ts";
@@ -149,7 +149,7 @@ describe("SystemMemory", () => {
 describe("spareMemoryBytes", () => {
   it("leaves each reserve within its bounds", () => {
     const reservesAt = (mebibytes: number) =>
-      [WORK_RESERVE, KEYS_RESERVE].map((reserve) => {
+      [WORK_RESERVE, STATE_RESERVE].map((reserve) => {
         const reading = { limitBytes: mebibytes * MIB, usedBytes: mebibytes * MIB };
         return Math.round(-spareMemoryBytes(reading, reserve) / MIB);
       });

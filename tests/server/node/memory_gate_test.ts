@@ -13,7 +13,7 @@ import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
 import { SEED } from "../../kit/slice.ts";
 
-/** With this limit, the reserves start at 9.6 and 16 MiB, and a store of 8 MiB counts as large. */
+/** With this limit, the state stops at 9.6 MiB, and the last reserve starts at 16 MiB. */
 const LIMIT_BYTES = 64 * MIB;
 const VALUE = new Uint8Array(MIB / 2);
 
@@ -81,36 +81,42 @@ describe("A leader near its memory limit", () => {
   it("refuses new keys, and accepts as many again after a deletion", async () => {
     const { world, store, fill } = await MemoryWorld.open();
     assert.equal(await fill(), 20);
-    const error = await world.outcomeOf(store.put("small", "")) as RefusedError;
+    const error = await world.outcomeOf(store.put("more", VALUE)) as RefusedError;
     assert.match(error.message, /64MiB/);
     assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
-    for (const key of ["key/0", "key/1"]) await world.settle(store.delete(key));
-    assert.equal(await fill("new"), 2);
+    for (const key of ["key/0", "key/1", "key/2", "key/3"]) await world.settle(store.delete(key));
+    await world.pass(3_000);
+    assert.equal(await fill("new"), 4);
   });
 
-  it("grants and renews a lock, and accepts overwrites that add at most 64 bytes", async () => {
+  it("grants and renews a lock after small keys have used their part of the budget", async () => {
     const { world, leader, store, put, fill } = await MemoryWorld.open();
     await fill();
+    // Each size class needs a page of its own.
+    let valueBytes = 100;
+    while (await put(`small/${valueBytes}`, new Uint8Array(valueBytes))) valueBytes += 16;
+    assert.ok(valueBytes > 100 && valueBytes < 400, `${valueBytes} bytes`);
+    assert.equal(await world.accepts(store.increment("c".repeat(900))), false);
     const runtime = leader.machine.runtime!;
     const lock = await world.settle(acquireLock(store, "lock", { ttlMs: 3_000, runtime }));
     const lifetime = { type: "lease", leaseId: lock.leaseId } as const;
     await world.pass(10_000);
-    assert.equal(await put("small", Uint8Array.of(1)), false);
     assert.equal(await world.accepts(store.put("leased", VALUE, { lifetime })), false);
-    assert.equal(await put("key/0", new Uint8Array(VALUE.length + 64)), true);
-    assert.equal(await put("key/1", new Uint8Array(VALUE.length + 65)), false);
     assert.equal(lock.lost.aborted, false);
     await world.settle(lock.release());
   });
 
-  it("lets neither freed space nor the history grow inside the last reserve", async () => {
+  it("only reuses free slots inside the last reserve", async () => {
     const { world, store, put, fill, memory } = await MemoryWorld.open();
+    const record = new Uint8Array(4_000);
+    await put("record/0", record);
     await fill();
     await world.settle(store.delete("key/0"));
     const { id: leaseId } = await world.settle(store.grantLease(60_000));
-    memory.liveBytes = () => 40 * MIB;
-    await world.pass(1_000);
-    assert.deepEqual([await put("key/0"), await put("key/1")], [false, false]);
+    memory.otherProcessBytes = 30 * MIB;
+    await world.pass(3_000);
+    const outcomes = [await put("key/0"), await put("key/1"), await put("record/1", record)];
+    assert.deepEqual(outcomes, [false, false, true]);
     assert.equal(await world.accepts(store.keepLeaseAlive(leaseId)), true);
     assert.equal(await world.accepts(store.delete("key/1")), true);
   });
@@ -127,11 +133,14 @@ describe("A leader near its memory limit", () => {
   it("collects garbage while it restores its keys and its history", async () => {
     const { world, leader, put, fill, memory } = await MemoryWorld.open();
     assert.equal(await fill(), 20);
+    memory.limitBytes *= 2;
+    await world.pass(1_000);
     for (let number = 0; number < 10; number += 1) assert.ok(await put(`key/${number}`));
     await world.settle(leader.running!.raft.client.triggerSnapshot());
     let collectionCount = 0;
     memory.collectGarbage = () => collectionCount += 1;
     world.cluster.crash(leader, "kill");
+    memory.limitBytes = LIMIT_BYTES;
     world.cluster.start(leader);
     await world.until(() => leader.running !== null);
     // One is due after each MiB. The 5 MiB of history are read before the 10 MiB of keys, and are
@@ -148,13 +157,22 @@ describe("A leader near its memory limit", () => {
     assert.deepEqual(await world.findings(), []);
   });
 
-  it("only reports the shortage if other processes cause it", async () => {
-    {
-      const { world, fill, memory } = await MemoryWorld.open();
-      memory.otherProcessBytes = 45 * MIB;
-      assert.equal(await fill(), 24);
-      assert.deepEqual(await world.findings(), [["memory_low", "info", false]]);
-    }
+  it("neither refuses nor collects beside a large program that leaves it room", async () => {
+    const { world, fill, memory } = await MemoryWorld.open();
+    Object.assign(memory, { limitBytes: 2048 * MIB, otherProcessBytes: 1780 * MIB });
+    memory.garbageBytes = MIB;
+    assert.equal(await fill(), 24);
+    assert.deepEqual(await world.findings(), [["memory_low", "info", false]]);
+    assert.equal(memory.garbageBytes, MIB);
+  });
+
+  it("collects no garbage while it is full and idle", async () => {
+    const { world, fill, memory } = await MemoryWorld.open();
+    await fill();
+    await world.pass(3_000);
+    memory.garbageBytes = MIB;
+    await world.pass(3_000);
+    assert.equal(memory.garbageBytes, MIB);
   });
 
   it("does not blame a small store", async () => {
@@ -182,6 +200,30 @@ describe("A cluster with memory limits", () => {
     const note = ["memory_low", "info", false];
     assert.deepEqual(await world.findings(), [note, note]);
     assert.equal(new Set(world.hashes).size, 1);
+  });
+
+  it("moves leadership to the server that has room, and does not move it back", async () => {
+    const { world, leader } = await MemoryWorld.open(3);
+    const roomy = world.others(leader)[1]!;
+    memoryOf(roomy).limitBytes = 1024 * MIB;
+    const store = world.storeAt(leader);
+    await world.pass(2_000);
+    for (let count = 0; count < 24; count += 1) await world.settle(store.put(`${count}`, VALUE));
+    assert.equal(world.cluster.leader, roomy);
+    memoryOf(leader).limitBytes = 1024 * MIB;
+    memoryOf(roomy).limitBytes = LIMIT_BYTES;
+    await world.pass(2_000);
+    assert.equal(await world.accepts(store.put("more", VALUE)), false);
+    assert.equal(world.cluster.leader, roomy);
+  });
+
+  it("keeps its leader if no server has room", async () => {
+    const { world, leader, fill } = await MemoryWorld.open(3);
+    const { term } = leader.running!.status();
+    await world.pass(2_000);
+    assert.equal(await fill(), 20);
+    await world.pass(2_000);
+    assert.equal(leader.running!.status().term, term);
   });
 
   it("keeps equal state hashes while the limits, the leader and the keys change", async () => {

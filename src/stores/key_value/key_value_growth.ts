@@ -1,0 +1,137 @@
+/**
+ * Computes the new memory that a command needs, after the commands that are admitted but not applied.
+ *
+ * Memory comes from _pools_, such as the slots of one size class or one partition of the index. Free
+ * space in one pool is of no use to another. A command is therefore a list of demands on pools, and
+ * the owner of each pool computes how much it would grow.
+ *
+ * @module
+ */
+import { toByteString } from "../../core/state_machine/byte_string.ts";
+import type { CommandGrowth } from "../../core/state_machine/store.ts";
+import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
+import type { KvCommand, KvLifetime, KvOperation } from "../../core/wire/messages/kv_messages.ts";
+import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { HEAP, type MemoryDemand, type MemoryPool } from "./entry_pages.ts";
+import type { KeyValueData } from "./key_value_data.ts";
+import { EXPIRY_BYTES, expiryBytes } from "./key_value_quota.ts";
+import { NO_ENTRY } from "./key_value_table.ts";
+
+/** A command whose keys and values are larger than this in total may not use the budget. */
+const SMALL_BYTES_MAX = 1024;
+/** The longest value of a counter. */
+const COUNTER_BYTES = 17;
+
+interface Write {
+  readonly key: Uint8Array;
+  readonly valueBytes: number;
+  readonly lifetime?: KvLifetime | undefined;
+}
+
+interface Reservation {
+  readonly amounts: ReadonlyMap<MemoryPool, number>;
+  readonly keys: readonly string[];
+}
+
+/** Returns the memory of the store, including its history and its unused space. */
+export function memoryBytes(data: KeyValueData): number {
+  return data.table.memoryBytes + expiryBytes(data);
+}
+
+export class KeyValueGrowth {
+  /** The oldest is first, and is applied first. */
+  readonly #reservations: Reservation[] = [];
+  readonly #pendingAmounts = new Map<MemoryPool, number>();
+  /** The number and the largest value of the pending writes of each key. */
+  readonly #pendingKeys = new Map<string, { count: number; valueBytes: number }>();
+
+  /** Implements `StoreMemory.growthOf`. */
+  growthOf(data: KeyValueData, bytes: Uint8Array, pendingCount: number): CommandGrowth | null {
+    while (this.#reservations.length > pendingCount) this.#release(this.#reservations.shift()!);
+    const command = tryDecode(() => decodeKvCommand(bytes));
+    // The state machine will reject the command when it is applied.
+    if (command === null) return null;
+    const isGrant = command.type === "leaseGrant" || command.type === "leaseGrantAs";
+    const writes = writesOf(command);
+    if (!isGrant && writes.length === 0) return null;
+    const demands: MemoryDemand[] = isGrant
+      ? [{ pool: HEAP, amount: EXPIRY_BYTES }]
+      : writes.flatMap((write) => this.#demandsOf(data, write, pendingCount > 0));
+    const amounts = new Map<MemoryPool, number>();
+    for (const { pool, amount } of demands) addAmount(amounts, pool, amount);
+    const pending = this.#pendingAmounts;
+    let growth = 0;
+    for (const [pool, amount] of amounts) {
+      const before = pending.get(pool) ?? 0;
+      growth += pool.growthFor(before + amount) - pool.growthFor(before);
+    }
+    let pendingBytes = 0;
+    for (const [pool, amount] of pending) pendingBytes += pool.growthFor(amount);
+    const reserve = (): void => this.#reserve(amounts, writes);
+    return { bytes: growth, pendingBytes, budgetShare: budgetShareOf(data, writes), reserve };
+  }
+
+  #demandsOf({ table }: KeyValueData, write: Write, hasPending: boolean): MemoryDemand[] {
+    const { key, valueBytes, lifetime } = write;
+    const pendingValueBytes = this.#pendingKeys.get(toByteString(key))?.valueBytes;
+    // A pending command may delete the key, so its slot is not certain.
+    const demands = table.demandsOfPut(key, valueBytes, { mayMove: hasPending, pendingValueBytes });
+    return lifetime === undefined ? demands : [...demands, { pool: HEAP, amount: EXPIRY_BYTES }];
+  }
+
+  #reserve(amounts: Reservation["amounts"], writes: readonly Write[]): void {
+    for (const [pool, amount] of amounts) addAmount(this.#pendingAmounts, pool, amount);
+    const keys = writes.map(({ key, valueBytes }) => {
+      const name = toByteString(key);
+      const before = this.#pendingKeys.get(name) ?? { count: 0, valueBytes };
+      const largestBytes = Math.max(before.valueBytes, valueBytes);
+      this.#pendingKeys.set(name, { count: before.count + 1, valueBytes: largestBytes });
+      return name;
+    });
+    this.#reservations.push({ amounts, keys });
+  }
+
+  #release({ amounts, keys }: Reservation): void {
+    for (const [pool, amount] of amounts) addAmount(this.#pendingAmounts, pool, -amount);
+    for (const name of keys) {
+      const pending = this.#pendingKeys.get(name)!;
+      pending.count -= 1;
+      if (pending.count === 0) this.#pendingKeys.delete(name);
+    }
+  }
+}
+
+function addAmount(amounts: Map<MemoryPool, number>, pool: MemoryPool, amount: number): void {
+  const sum = (amounts.get(pool) ?? 0) + amount;
+  if (sum === 0) amounts.delete(pool);
+  else amounts.set(pool, sum);
+}
+
+/** Returns the writes of both branches of a transaction, because either can run. */
+function writesOf(command: KvCommand | KvOperation): Write[] {
+  switch (command.type) {
+    case "put":
+      return [{ ...command, valueBytes: command.value?.length ?? 0 }];
+    case "increment":
+      return [{ key: command.key, valueBytes: COUNTER_BYTES }];
+    case "transaction":
+      return [...command.then, ...command.else].flatMap(writesOf);
+    default:
+      return [];
+  }
+}
+
+/** New keys without a lease get half of the budget, so that they cannot take it from the locks. */
+function budgetShareOf({ table }: KeyValueData, writes: readonly Write[]): number {
+  let bytes = 0;
+  let share = 1;
+  for (const { key, valueBytes, lifetime } of writes) {
+    const found = table.find(key);
+    bytes += Math.max(
+      key.length + valueBytes,
+      found === NO_ENTRY ? 0 : table.contentBytesOf(found),
+    );
+    if (found === NO_ENTRY && lifetime?.type !== "lease") share = 0.5;
+  }
+  return bytes <= SMALL_BYTES_MAX ? share : 0;
+}

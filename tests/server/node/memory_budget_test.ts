@@ -1,0 +1,160 @@
+/** The rule of the memory gate on real stores, with the queue of pending commands in the test. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { defineStateMachine } from "../../../mod.ts";
+import { SMALL_WRITES_BYTES_MAX } from "../../../src/base/limits.ts";
+import { FORMAT_MAX } from "../../../src/base/types.ts";
+import type { DriverLoop } from "../../../src/core/driver/driver_loop.ts";
+import type { VersionAwareMachine } from "../../../src/core/state_machine/machine_snapshot.ts";
+import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
+import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import type { KvCommand } from "../../../src/core/wire/messages/kv_messages.ts";
+import { GarbageCollector } from "../../../src/server/node/garbage_collector.ts";
+import { MemoryGate } from "../../../src/server/node/memory_gate.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
+import { Prng } from "../../../src/tools/simulator/prng.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
+import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
+import { IS_FULL_RUN, SEED } from "../../kit/slice.ts";
+
+const encode = (text: string) => new TextEncoder().encode(text);
+
+/** A leader with a limit of 128 MiB. The state stops at 67.2 MiB, and the last reserve starts at 80. */
+function leaderOf(machine: VersionAwareMachine) {
+  const clock = new ManualClock();
+  const memory = new ManualMemory(128 * MIB);
+  const store = toStore(machine).memory!;
+  const proposals = { pendingCount: 0 };
+  const driver = { isLeader: true, term: 1, appliedTerm: 1, appliedIndex: 0, proposals };
+  const gate = new MemoryGate({
+    clock,
+    memory,
+    store,
+    collector: new GarbageCollector(clock, memory),
+    driver: () => driver as unknown as DriverLoop,
+    transferLeadership: () => false,
+  });
+  const pending: Uint8Array[] = [];
+  return {
+    gate,
+    store,
+    use: (mebibytes: number): void => {
+      memory.liveBytes = () => mebibytes * MIB;
+      gate.update({ isUrgent: true });
+    },
+    propose: (command: Uint8Array, idBytes = 0): boolean => {
+      const isAdmitted = gate.refusal(command, idBytes) === null;
+      if (isAdmitted) proposals.pendingCount = pending.push(command);
+      return isAdmitted;
+    },
+    applyPending: (): void => {
+      for (const command of pending.splice(0)) {
+        machine.apply(command, { index: driver.appliedIndex += 1, term: 1, logTimeMs: 0 });
+      }
+      proposals.pendingCount = 0;
+    },
+  };
+}
+
+function put(key: string, valueBytes: number): Extract<KvCommand, { type: "put" }> {
+  const value = new Uint8Array(valueBytes);
+  return { type: "put", key: encode(key), value, condition: { type: "none" }, returnPrevious: false };
+}
+
+function fullKeyLeader() {
+  const machine = new KeyValueStore();
+  machine.useFormat(FORMAT_MAX);
+  const leader = leaderOf(machine);
+  for (let at = 0; at < 18; at += 1) leader.propose(encodeKvCommand(put(`large/${at}`, MIB)));
+  for (let at = 0; at < 200; at += 1) leader.propose(encodeKvCommand(put(`${at}`, 40 * at)));
+  leader.applyPending();
+  leader.use(67.3);
+  return leader;
+}
+
+/** Each seed uses only a few sizes and keys, so that its commands compete for the same memory. */
+function commandSource(prng: Prng): () => KvCommand {
+  const sizes = Array.from({ length: 4 }, () => prng.range(0, prng.pick([100, 900, 9_000, 40_000])));
+  const keyCount = prng.pick([3, 300, 100_000]);
+  const padding = "k".repeat(prng.pick([0, 0, 700, 2_000]));
+  return () => {
+    const write = put(`${prng.range(0, keyCount)}${padding}`, prng.pick(sizes));
+    const { key, condition } = write;
+    return prng.pick<KvCommand>([
+      write,
+      write,
+      { ...write, lifetime: { type: "ttl", ttlMs: 60_000 } },
+      { type: "delete", key, condition },
+      { type: "increment", key, amount: 1 },
+      { type: "leaseGrant", ttlMs: 60_000 },
+    ]);
+  };
+}
+
+describe("The keys of a leader at its memory limit", () => {
+  for (let seed = SEED; seed < SEED + (IS_FULL_RUN ? 8 : 1); seed += 1) {
+    it(`grow by at most the budget, with seed ${seed}`, () => {
+      const prng = new Prng(seed);
+      const { store, propose, applyPending } = fullKeyLeader();
+      // Deletions always pass, and can double the ring of the history. It has under 16,384 slots.
+      const bytesMax = store.bytes()! + SMALL_WRITES_BYTES_MAX + MIB / 4;
+      const outcomes = new Set<boolean>();
+      let next = commandSource(prng);
+      for (let step = 0; step < 8_000; step += 1) {
+        if (step % 500 === 0) next = commandSource(prng);
+        const command = next();
+        const isAdmitted = propose(encodeKvCommand(command));
+        assert.ok(isAdmitted || command.type !== "delete");
+        outcomes.add(isAdmitted);
+        if (!prng.chance(step < 4_000 ? 0.005 : 0.5)) continue;
+        applyPending();
+        assert.ok(store.bytes()! <= bytesMax, `${store.bytes()! - bytesMax} bytes too many`);
+      }
+      assert.equal(outcomes.size, 2);
+    });
+  }
+
+  it("share the budget with the table of chosen request ids", () => {
+    const { propose, applyPending } = fullKeyLeader();
+    const command = encodeKvCommand(put("1", 40));
+    const outcomes = [3, 3, 0].map((idMebibytes) => {
+      applyPending();
+      return propose(command, idMebibytes * MIB);
+    });
+    assert.deepEqual(outcomes, [true, false, true]);
+  });
+});
+
+describe("The typed state of a leader at its memory limit", () => {
+  const notes = defineStateMachine({ count: 0 })
+    .command("add", (state) => state.count += 1)
+    .command("clear", (state) => state.count = 0)
+    .query("count", (state) => state.count);
+  const add = (textBytes: number) => encode(JSON.stringify({ add: "x".repeat(textBytes) }));
+
+  it("refuses long commands until the gauge has room again", () => {
+    const { use, propose } = leaderOf(notes.create());
+    use(70);
+    assert.deepEqual([propose(add(4_000)), propose(add(100))], [false, true]);
+    use(40);
+    assert.equal(propose(add(4_000)), true);
+  });
+
+  it("stops a short command inside the last reserve, but lets another one free memory", () => {
+    const { use, propose } = leaderOf(notes.create());
+    use(90);
+    const outcomes = Array.from({ length: 1_000 }, () => propose(add(400)));
+    assert.equal(outcomes.at(-1), false);
+    assert.equal(propose(encode('{"clear":null}')), true);
+  });
+
+  it("is discarded before a restore only if two states do not fit", async () => {
+    for (const [mebibytes, isKept] of [[10, true], [50, false]] as const) {
+      const machine = notes.create();
+      const { use, gate } = leaderOf(machine);
+      use(mebibytes);
+      await gate.collectDuringRestore((async function* () {})()).next();
+      assert.equal("count" in machine.state, isKept);
+    }
+  });
+});
