@@ -34,6 +34,8 @@ const NOISE_BYTES = 4 * 1024 * 1024;
 const FULL_PAUSE_MS = 500;
 /** The state counts as full until a deletion has freed this much. */
 const FULL_BYTES = 1024 * 1024;
+/** A shorter shortage may be the effect of a burst of requests. */
+const LASTING_MS = 2_000;
 /** A server with less room would soon have to transfer leadership again. */
 const LEADER_ROOM_BYTES_MIN = 16 * 1024 * 1024;
 /** The time for freeing deleted entries before each collection. */
@@ -82,6 +84,7 @@ export class MemoryGate {
   #fullBytes: number | null = null;
   /** The commands admitted since the gauge had room. Null after all earlier ones are applied. */
   #admittedCount: number | null = 0;
+  #notFullAtMs = 0;
   #collected = { ownBytes: 0, index: -1 as Index, atMs: -Infinity };
 
   constructor(deps: Deps) {
@@ -124,7 +127,7 @@ export class MemoryGate {
     return null;
   }
 
-  /** Measures the memory, and frees some if that is necessary. A follower must call it too. */
+  /** Measures the memory, and frees some if that is necessary. */
   update({ isUrgent = false } = {}): void {
     let latest = this.#measure();
     if (latest === null) return;
@@ -140,6 +143,14 @@ export class MemoryGate {
       if (growthMax < NOISE_BYTES) this.#fullBytes ??= this.#stateBytes;
     }
     this.#reviseShortage(latest);
+  }
+
+  /** Call this periodically, in any role. A leader that stays full acts before it has to refuse a command. */
+  check(): void {
+    this.update();
+    const nowMs = this.#deps.clock.nowMs();
+    if (!this.isRefusing) this.#notFullAtMs = nowMs;
+    else if (nowMs - this.#notFullAtMs >= LASTING_MS) this.#makeRoom();
   }
 
   /**
@@ -201,11 +212,16 @@ export class MemoryGate {
     else if (isInLastReserve) this.#fullBytes = Math.min(this.#fullBytes, stateBytes);
   }
 
+  /** Returns true if the shortage may end in a moment. */
+  #makeRoom(): boolean {
+    return this.#deps.transferLeadership();
+  }
+
   #refuse(reading: MemoryReading, isCausedById: boolean): RefusedError | OverloadedError {
-    const { store, transferLeadership } = this.#deps;
+    const { store } = this.#deps;
     const message = "The write was not applied because the leader is close to its memory limit " +
       `of ${formatSize(reading.limitBytes)}`;
-    if (transferLeadership()) return new OverloadedError(`${message}, and transfers leadership`);
+    if (this.#makeRoom()) return new OverloadedError(`${message}; retry shortly`);
     const stateBytes = store.bytes();
     const keys = stateBytes === null ? "" : `, and the keys need ${formatSize(stateBytes)}`;
     return new RefusedError(message, [`${formatSize(reading.usedBytes)} are in use${keys}`], {

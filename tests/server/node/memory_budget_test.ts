@@ -58,7 +58,13 @@ function leaderOf(machine: VersionAwareMachine) {
 
 function put(key: string, valueBytes: number): Extract<KvCommand, { type: "put" }> {
   const value = new Uint8Array(valueBytes);
-  return { type: "put", key: encode(key), value, condition: { type: "none" }, returnPrevious: false };
+  return {
+    type: "put",
+    key: encode(key),
+    value,
+    condition: { type: "none" },
+    returnPrevious: false,
+  };
 }
 
 function fullKeyLeader() {
@@ -74,7 +80,10 @@ function fullKeyLeader() {
 
 /** Each seed uses only a few sizes and keys, so that its commands compete for the same memory. */
 function commandSource(prng: Prng): () => KvCommand {
-  const sizes = Array.from({ length: 4 }, () => prng.range(0, prng.pick([100, 900, 9_000, 40_000])));
+  const sizes = Array.from(
+    { length: 4 },
+    () => prng.range(0, prng.pick([100, 900, 9_000, 40_000])),
+  );
   const keyCount = prng.pick([3, 300, 100_000]);
   const padding = "k".repeat(prng.pick([0, 0, 700, 2_000]));
   return () => {

@@ -11,7 +11,12 @@ import type { Unfitness } from "./target_fitness.ts";
 
 export type DeclineReason = "stopping" | "effects_paused" | "request" | "failure";
 
-export type TargetObstacle = Unfitness | "no_memory" | "unreported" | "declines" | "few_connections";
+export type TargetObstacle =
+  | Unfitness
+  | "no_memory"
+  | "unreported"
+  | "declines"
+  | "few_connections";
 
 export type LeaderObstacle =
   | "diverged"

@@ -52,7 +52,7 @@ export class MemoryWatch {
 
   #check(): void {
     const { clock, logger, timers, port, memory, memoryGate } = this.#deps;
-    memoryGate?.update();
+    memoryGate?.check();
     const reading = memory.read();
     const share = reading === null ? 0 : reading.usedBytes / reading.limitBytes;
     const freeBytes = reading === null ? Infinity : reading.limitBytes - reading.usedBytes;
