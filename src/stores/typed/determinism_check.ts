@@ -22,9 +22,12 @@ export interface HandlerOutput extends AgendaChanges {
 /** Throws to discard the output. */
 export type OutputReview = (output: HandlerOutput) => void;
 
+/** The caller receives a `HandlerError` with this `handlerCode`. */
+const HANDLER_CODE = "not_deterministic";
+
 /** The message omits the values, so that a replay produces the same result. */
 export class NotDeterministicError extends Error {
-  readonly code = "not_deterministic";
+  readonly code = HANDLER_CODE;
 
   constructor(name: string, difference: string) {
     super(

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine } from "../../../mod.ts";
+import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
+import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";
 
@@ -94,6 +96,19 @@ describe("a backup with pending timers and effects", () => {
     assert.deepEqual(await doneAfter(world, DELAY_MS), ["audit", "later", "overdue"]);
     assert.deepEqual([attempts, later], [original.slice(1), []]);
   });
+});
+
+it("runs effects after a recovery", async () => {
+  const world = new TypedWorld();
+  let runs = 0;
+  world.definitions.set(1, typedMachine(() => ++runs));
+  await world.form(3, TYPED);
+  world.kill(1, 2, 3);
+  await world.recover(1);
+  world.up(1, `--id 1 ${TYPED}`);
+  await world.ready(1);
+  await world.command("request");
+  assert.equal(runs, 1);
 });
 
 it("repeats the ids of overdue timers from a backup in an older format", async () => {
