@@ -77,12 +77,12 @@ const driver: readonly Mutation[] = [
     replace: "if (message.term > 0) {",
   },
   {
-    name: "heard_elsewhere_counts",
-    fault: "traffic on a peer's inbound connection counts as a keepalive for the outbound one",
+    name: "liveness_is_not_checked",
+    fault: "a connection whose keepalives have stopped is never replaced",
     kinds: ["forgotten_connections"],
     file: "src/core/transport/peer_connection.ts",
-    find: "    if (this.#hasKeepalives) return;\n",
-    replace: "",
+    find: "    const sinceMs = this.#waitingSinceMs;\n",
+    replace: "    const sinceMs = null as number | null;\n",
   },
   {
     name: "lost_leadership_is_not_applied",

@@ -8,7 +8,12 @@
  *
  * @module
  */
-import { type KnownOptions, reportUnknownOptions } from "../base/checks.ts";
+import {
+  invalidArgument,
+  isBytes,
+  type KnownOptions,
+  reportUnknownOptions,
+} from "../base/checks.ts";
 import { nearestMatch } from "../core/config/nearest_match.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
@@ -78,6 +83,8 @@ export function knownOptions(
   };
   const reported = new Set<string>();
   const warn: KnownOptions["report"] = (name, given) => {
+    // The caller has probably passed a command id. Without it, a retry would be applied again.
+    if (isBytes(given)) throw invalidArgument("the options", given, "an object");
     const value = given[name];
     if (value === undefined) return;
     if (value && /^dry[-_]?run$/i.test(name) && names.includes("dryRun") && !given.dryRun) {
@@ -107,7 +114,7 @@ export function knownOptions(
 
 /**
  * Reports each option that the call does not accept. If `options` is not an object, this only
- * warns, because released versions accept such a value.
+ * warns, because a method such as `stop` may be a listener that receives a signal's name.
  */
 export function warnAboutOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return reportUnknownOptions(options ?? {}, known);

@@ -19,6 +19,9 @@ function expectedOf(name: string) {
   return JSON.parse(readFileSync(join(FIXTURES, `${name}.json`), "utf8"));
 }
 
+/** Keeps a node in the format of its fixture, in which it has the recorded hash. */
+const OWN_FORMAT = { holdFormat: true, formatFloor: 1 };
+
 /** Starts a node from a fixture. `without` names a folder to delete from the data directory. */
 async function withNode(
   name: string,
@@ -26,6 +29,7 @@ async function withNode(
     restore?: Partial<RestoreBackupOptions>;
     stateMachine?: ReturnType<typeof sqlStore>;
     holdFormat?: boolean;
+    formatFloor?: number;
     pauseEffects?: boolean;
     openLog?: NonNullable<RaftOptions["openLog"]>;
     without?: string;
@@ -69,7 +73,7 @@ function testRelease(release: string): void {
       const parcels = parcelsWith(() => assert.fail("the effects are paused"));
       const machine = parcels.create();
       // Without the pause, a new leader would mark the pending effects, which changes both.
-      const options = { stateMachine: machine, holdFormat: true, pauseEffects: true };
+      const options = { stateMachine: machine, ...OWN_FORMAT, pauseEffects: true };
       return withNode(pathOf(name), options, async (raft) => {
         await parcels.client(raft).receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
@@ -78,18 +82,15 @@ function testRelease(release: string): void {
     });
   }
 
-  const typedCases = ["typed", "typed_backup"]
-    .flatMap((name) => [{ name, holdFormat: true }, { name, holdFormat: false }]);
-  for (const { name, holdFormat } of typedCases) {
-    const source = holdFormat ? `${name} in its own format` : name;
-    it(`has the state and timers in ${source}, and runs the pending effects with their ids`, () => {
+  for (const name of ["typed", "typed_backup"]) {
+    it(`has the state and timers in ${name}, and runs the pending effects with their ids`, () => {
       const { state, effects } = expectedOf(pathOf(name));
       // An outcome changes the state, so the effects wait until the state has been compared.
       let finishEffects: () => void;
       const compared = new Promise<void>((resolve) => finishEffects = resolve);
       const parcels = parcelsWith((_, effectId) => compared.then(() => effectId));
       const machine = parcels.create();
-      return withNode(pathOf(name), { stateMachine: machine, holdFormat }, async (raft) => {
+      return withNode(pathOf(name), { stateMachine: machine }, async (raft) => {
         const client = parcels.client(raft);
         const finished = await client.receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));

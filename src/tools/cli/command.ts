@@ -63,6 +63,8 @@ export interface ProgramVersion {
   readonly commit: string;
   /** Loads an entry of the library, for a custom state machine that imports it. */
   readonly library: (entry?: "client") => Promise<object>;
+  /** Tests lower the nodes' `formatFloor`, so that a held cluster writes entries of old formats. */
+  readonly formatFloor?: number | undefined;
 }
 
 export interface CatalogueEntry {

@@ -122,10 +122,6 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded true 0 membership_change",
     { all: { joint: true, ...change([1, 2, 3], [1, 2]) } },
   ],
-  "a joint configuration at an older leader": [
-    "degraded true 0 membership_change",
-    { all: { joint: true } },
-  ],
   "one drained node": ["healthy true 0 drained", { learners: [3], all: { drained: [3] } }],
   "two drained nodes": [
     "degraded true 0 single_voter drained drained",
@@ -156,10 +152,6 @@ const states: Record<string, readonly [string, StateOptions]> = {
   "a full store that every server reports": ["degraded false 1 store_full", {
     all: note("store_full"),
   }],
-  "a full disk at an older node": [
-    "degraded true 0 disk_full",
-    { fields: { 2: { notes: ["no room for more of the log: ENOSPC"] } } },
-  ],
   "a full store": ["degraded false 1 store_full", { fields: { 1: note("store_full") } }],
   "a note without a known code": ["degraded true 1 other", { fields: { 1: { notes: ["new"] } } }],
   "an address of another cluster": [
@@ -289,20 +281,23 @@ describe("the health verdict", () => {
 });
 
 it("warns only if the leader does not archive and another server would", () => {
-  /** The first setting is the leader's. An older node reports none. */
-  const codes = (...settings: (boolean | "older")[]) => {
+  /** The first setting is the leader's. A witness reports none. */
+  const codes = (...settings: (boolean | "witness")[]) => {
     const fields = Object.fromEntries(
-      settings.map((enabled, at) => [at + 1, enabled === "older" ? {} : { archive: { enabled } }]),
+      settings.map((
+        enabled,
+        at,
+      ) => [at + 1, enabled === "witness" ? {} : { archive: { enabled } }]),
     );
     return verdictOf(survey({ fields })).findings.map(({ code, nodes }) => `${code} ${nodes}`);
   };
-  assert.deepEqual(codes(false, true, "older"), ["leader_not_archiving 1"]);
+  assert.deepEqual(codes(false, true, "witness"), ["leader_not_archiving 1"]);
   assert.deepEqual(codes(true, false, false), []);
-  assert.deepEqual(codes(false, false, "older"), []);
-  assert.deepEqual(codes("older", true, true), []);
+  assert.deepEqual(codes(false, false, "witness"), []);
+  assert.deepEqual(codes("witness", true, true), []);
 });
 
-it("compares SQLite extensions without their order or suffix, and ignores older nodes", () => {
+it("compares SQLite extensions without their order or suffix", () => {
   const lacking = (...lists: string[][]) => {
     const fields = Object.fromEntries(
       lists.map((names, at) => [at + 1, { sqlExtensions: { names } }]),

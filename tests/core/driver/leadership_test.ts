@@ -228,7 +228,8 @@ describe("a driver whose storage stalls", () => {
     assert.equal(codeOf(world.errorOf(proposal)), "leadership_lost unknown");
     assert.ok(world.takeEvents().includes("send timeoutNow of term 2 to 2"));
     await world.clock.pass(10 * ELECTION_TIMEOUT_MS);
-    assert.deepEqual(world.takeEvents(), [], "no heartbeat, no election");
+    const events = world.takeEvents().filter((event) => !event.startsWith("send stateHash"));
+    assert.deepEqual(events, [], "no heartbeat, no election");
     await world.synced();
     await world.clock.pass(3 * ELECTION_TIMEOUT_MS);
     assert.match(world.takeEvents().join(), /preVote requestVoteRequest/);

@@ -44,7 +44,7 @@ export function replyOf(nodeId: number, refusal: HelloReply["refusal"] = "none")
     ...plainReply,
     refusal,
     reason: refusal === "none" ? "" : "not here",
-    protocol: refusal === "none" ? 1 : 0,
+    protocol: refusal === "none" ? plainReply.protocol : 0,
     clusterId: CLUSTER_ID,
     clusterName: "blue",
     nodeId,

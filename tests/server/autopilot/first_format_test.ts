@@ -1,7 +1,7 @@
 /** The format in which the initial members bootstrap a cluster that uses discovery. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FORMAT_MAX, SPARE_FORMAT } from "../../../src/base/types.ts";
+import { FORMAT_FLOOR, FORMAT_MAX } from "../../../src/base/types.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { commandWith, FleetWorld } from "./fleet_world.ts";
 import { until } from "../../kit/waiting.ts";
@@ -30,12 +30,12 @@ describe("the initial data format of a cluster that uses discovery", () => {
     await world.healthy();
   });
 
-  for (const options of [{ holdFormat: true }, { formatMax: SPARE_FORMAT }]) {
-    it(`is format 8 on all initial members if one has ${JSON.stringify(options)}`, async () => {
+  for (const options of [{ holdFormat: true }, { formatMax: FORMAT_FLOOR }]) {
+    it(`becomes the floor on all initial members if one has ${JSON.stringify(options)}`, async () => {
       const world = await beginBootstrap(options);
       await world.healthy();
       const formats = world.machines.map(({ node }) => node!.status().format);
-      assert.deepEqual(formats, [SPARE_FORMAT, SPARE_FORMAT, SPARE_FORMAT]);
+      assert.deepEqual(formats, [FORMAT_FLOOR, FORMAT_FLOOR, FORMAT_FLOOR]);
     });
   }
 

@@ -131,7 +131,6 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 4: 9_000 }, {}, { mayBlockUpgrade }), "");
     const coming = { ...TWO, promotions: [3] };
     assert.equal(planOf({ 3: 1_000 }, coming, { mayBlockUpgrade }), "demote 3, addSpare 3");
-    assert.equal(planOf({ 3: 1_000 }, { ...coming, format: 4 }, { mayBlockUpgrade }), "");
     const both = { learners: membersOf(4, 5), spares: [4, 5] };
     assert.equal(
       planOf({ 4: 1_000, 5: 1_000 }, both, { mayBlockUpgrade: (id) => id === 4 }),

@@ -123,7 +123,9 @@ it("repeats the ids of overdue timers from a backup in an older format", async (
     host.files.contents.set("m.ts", new Uint8Array());
     host.modules.set("m.ts", () => Promise.resolve({ default: machine }));
   };
+  world.formatFloor = 1;
   startShop(1, "--bootstrap --hold-format");
+  world.formatFloor = undefined;
   await world.document('propose {"begin":null}');
   await world.document(`backup run ${SHARE}`);
   world.stopAll();

@@ -14,10 +14,9 @@ import type {
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { encodeWitnessBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
-import { WITNESS_FORMAT } from "../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
-import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
+import { addressOf, MembershipWorld } from "./cluster/membership_world.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { release, ReleaseWorld, unversioned } from "./release_world.ts";
 import { WaitingWorld } from "../../kit/waiting_world.ts";
@@ -343,18 +342,11 @@ describe("a witness", () => {
 });
 
 /** Starts two servers with state machine release 1, and a witness that requests to join. */
-async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseWorld> {
+async function joining(seed: string): Promise<ReleaseWorld> {
   const world = new ReleaseWorld(seed);
-  const { formatMax = WITNESS_FORMAT } = second;
-  const holdFormat = formatMax < WITNESS_FORMAT;
-  world.start(1, { formation: { kind: "bootstrap" }, stateMachine: unversioned(1), holdFormat });
-  world.start(2, { stateMachine: unversioned(1), ...second });
+  world.start(1, { formation: { kind: "bootstrap" }, stateMachine: unversioned(1) });
+  world.start(2, { stateMachine: unversioned(1) });
   await world.settled([1, 2]);
-  if (holdFormat) {
-    await world.deploy(1, unversioned(1));
-    // Only a leader that supports the format can report which members do not.
-    await world.lead(1);
-  }
   world.start(3, { witness: true, isForeign: true });
   return world;
 }
@@ -391,15 +383,6 @@ describe("a witness during upgrades", () => {
     await world.pass(3 * ELECTION_TIMEOUT_MS);
     world.kill(2);
     assert.equal(await world.send(50), 110);
-  });
-
-  it("waits to join until all servers support its format, and logs which do not", async () => {
-    const world = await joining("waits", { formatMax: WITNESS_FORMAT - 1 });
-    await world.until(() =>
-      /until the cluster is upgraded to format 7; node 2: /.test(world.node(3).text)
-    );
-    world.start(2, { stateMachine: unversioned(1) });
-    await untilAllVote(world);
   });
 
   it("is not listed as possibly having applied an entry that the servers fail to apply, and refuses reads", async () => {

@@ -164,6 +164,8 @@ export interface RunningLine {
 export class LineWorld extends ClusterWorld {
   /** The child programs that commands have started, oldest first. */
   readonly programs: Program[] = [];
+  /** With format 1, nodes that start from now on hold old formats, as release 0.11.0 does. */
+  formatFloor: number | undefined;
   ignoresSigterm = false;
   /** The endpoints that commands use. The default is all nodes. */
   endpoints: readonly string[] = this.cluster.addresses;
@@ -197,7 +199,12 @@ export class LineWorld extends ClusterWorld {
     const session = new LineSession({
       host,
       catalogue: loadedCatalogue,
-      program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
+      program: {
+        version: "1.2.3",
+        commit: "abc",
+        library: () => Promise.resolve({}),
+        formatFloor: this.formatFloor,
+      },
       detectRuntime: () => Promise.resolve(runtime),
       detectDialingRuntime: () => Promise.resolve(runtime),
       connect: connectCluster,

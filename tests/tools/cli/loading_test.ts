@@ -21,7 +21,8 @@ const connected = [...always, "src/tools/cli/cluster_client.ts"];
 const nodeParts = new RegExp(
   "^src/[a-z]+/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
-    "dial|node_identity|pem_file|revocation_list|secured_network|tls_refusal|trusted_connections)))/",
+    "dial|node_identity|pem_file|revocation_list|secured_network|tls_refusal|trusted_connections|" +
+    "unsupported_release)))/",
 );
 const loadsNodeParts =
   /^incident|\b(?:dev|backup|keygen|start|simulate|doctor|(?:sql_)?export|log|recover|rehearse|restore|secret|snapshot)_command\.ts$/;

@@ -25,13 +25,14 @@ import type { Input, Timer } from "../../../core/consensus/input.ts";
 import type { IndexedConfiguration } from "../../../core/consensus/membership.ts";
 import type { InstallSnapshotRequest, Message } from "../../../core/consensus/messages.ts";
 import { memberOf } from "../../../core/consensus/quorum.ts";
-import type {
-  Configuration,
-  Format,
-  Index,
-  InstanceId,
-  NodeId,
-  Term,
+import {
+  type Configuration,
+  type Format,
+  FORMAT_MIN,
+  type Index,
+  type InstanceId,
+  type NodeId,
+  type Term,
 } from "../../../base/types.ts";
 import {
   configurationOf,
@@ -107,6 +108,8 @@ export interface CoreNodeOptions {
   readonly isWitness?: boolean;
   /** The newest data format that the node supports. Default: the format of `configuration`. */
   readonly formatMax?: Format;
+  /** Default: the first format. */
+  readonly formatFloor?: Format;
 }
 
 /** The last kind of effect that a node performs before it crashes. */
@@ -155,7 +158,7 @@ export class CoreNode {
   #core: Consensus | null;
   #unsyncedRecords: UnsyncedRecord[] = [];
   readonly #timing: { readonly promiseMs: number; readonly heartbeatsPerAnswer: number };
-  readonly #formatMax: Format;
+  readonly #formats: { readonly formatMax: Format; readonly formatFloor: Format };
   #mayHavePromisedLease = false;
   #timerArmCount = 0;
   #steppedWhilePerforming = false;
@@ -172,7 +175,8 @@ export class CoreNode {
     this.#observer = options.observer ?? null;
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
-    this.#formatMax = options.formatMax ?? options.configuration.format;
+    const { formatMax = options.configuration.format, formatFloor = FORMAT_MIN } = options;
+    this.#formats = { formatMax, formatFloor };
     this.#core = this.#startCore();
     this.flushEffects();
   }
@@ -386,7 +390,7 @@ export class CoreNode {
       nodeId: this.id,
       instanceId: this.instanceId,
       isWitness: this.isWitness,
-      formatMax: this.#formatMax,
+      ...this.#formats,
       hasJoined: storage.hasJoined,
       currentTerm,
       votedFor,

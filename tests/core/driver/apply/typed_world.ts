@@ -77,6 +77,7 @@ export class TypedWorld extends AdviceWorld {
   }
 
   async upgradeAfterStore(): Promise<void> {
+    this.formatFloor = 1;
     await this.form(3, `${TYPED} --hold-format`);
     await this.command("store");
     await this.assertDiverged();

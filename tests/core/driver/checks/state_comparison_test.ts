@@ -27,8 +27,6 @@ function configurationOf(voters: readonly NodeId[], learners: readonly NodeId[])
 class HashGroup {
   readonly nodes = new Map<NodeId, { comparison: StateComparison; state: number; at: Index }>();
   readonly deviating: string[] = [];
-  /** Nodes that run an older release, and are therefore sent no hashes. */
-  readonly old = new Set<NodeId>();
   /** The hash version of each node. Default: 1. */
   readonly versions = new Map<NodeId, number>();
   readonly consensus: { configuration: Configuration; term: number };
@@ -58,8 +56,8 @@ class HashGroup {
           send: (to, message) => {
             this.#inFlight.push(() => this.nodes.get(to)?.comparison.receive(id, message as never));
           },
+          peerReply: () => null,
           isConnected: () => true,
-          peerReply: (peer) => ({ protocol: this.old.has(peer) ? 1 : 2 }) as never,
           flush: () => {},
         },
         gate: {
@@ -189,17 +187,12 @@ describe("state_comparison", () => {
     assert.deepEqual(group.deviating, ["3 at 20", "4 at 20", "5 at 20", "6 at 20"]);
   });
 
-  it("does not compare hashes of different versions or send them to an older release", () => {
+  it("does not compare hashes of different versions", () => {
     const group = new HashGroup([1, 2, 3]);
     group.versions.set(3, 2);
     group.nodes.get(3)!.state = 7;
     group.agree(20);
     assert.deepEqual(group.alarms(1), []);
-    group.versions.clear();
-    group.old.add(3);
-    group.agree(30);
-    assert.deepEqual(group.alarms(1), ["3 at 30"]);
-    assert.deepEqual(group.alarms(3), []);
   });
 
   it("keeps an alarm until the node rejoins with a new data directory", () => {

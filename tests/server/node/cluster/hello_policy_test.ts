@@ -56,7 +56,8 @@ const client = plainHello;
 const accepted: readonly (readonly [string, Hello])[] = [
   ["a member with its registered data directory", peer],
   ["a member that connects for the first time", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
-  ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 13 }],
+  ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 14 }],
+  ["a client that declares no format", { ...client, formatMax: 1 }],
   ["a peer that specifies no target node", { ...peer, targetNodeId: 0 }],
   ["a client that specifies no cluster or node", client],
   ["a client that expects this cluster", { ...client, clusterId: CLUSTER }],
@@ -71,10 +72,9 @@ const refused: readonly {
 }[] = [
   {
     name: "a peer that supports only newer protocol versions",
-    hello: { ...peer, protocolMin: 13, protocolMax: 14 },
+    hello: { ...peer, protocolMin: 14, protocolMax: 15 },
     refusal: "noCommonVersion",
-    reason:
-      /Node 1 supports protocol versions 1 to 12, but the connecting side supports 13 to 14: upgrade the older one/,
+    reason: /Node 1 supports protocol versions 12 to 13, but the connecting side supports 14 to 15/,
   },
   {
     name: "a peer that is not a member",
@@ -161,6 +161,18 @@ describe("checkHello", () => {
     });
   }
 
+  it("gives a peer or client of an unsupported release a reason code", () => {
+    const hellos = [
+      { ...peer, formatMax: 12 },
+      { ...peer, protocolMin: 1, protocolMax: 10, formatMax: 8 },
+      { ...client, protocolMin: 1, protocolMax: 10, formatMax: 8 },
+    ];
+    for (const hello of hellos) {
+      const { refusal, reasonCode } = checkHello(hello, policy);
+      assert.deepEqual([refusal, reasonCode], ["noCommonVersion", "release_unsupported"]);
+    }
+  });
+
   it("notifies a removed member, with the committed configuration index", () => {
     const unknown = { ...peer, nodeId: 4 };
     for (const configurationIndex of [1, 9, 10]) {
@@ -171,8 +183,8 @@ describe("checkHello", () => {
 
   it("reports removal rather than a version mismatch to an older removed node", () => {
     const check = (nodeId: number) => {
-      const older = { ...peer, nodeId, formatMax: 1, configurationIndex: 9 };
-      return checkHello(older, { ...policy, format: 2 }).refusal;
+      const older = { ...peer, nodeId, formatMax: 13, configurationIndex: 9 };
+      return checkHello(older, { ...policy, format: 14 }).refusal;
     };
     assert.deepEqual([check(2), check(4)], ["noCommonVersion", "removedMember"]);
   });
@@ -220,14 +232,14 @@ describe("checkHello", () => {
   });
 
   it("reports a version mismatch first, because other fields cannot be trusted", () => {
-    const hello = { ...peer, protocolMin: 13, protocolMax: 13, clusterId: OTHER_CLUSTER };
+    const hello = { ...peer, protocolMin: 14, protocolMax: 14, clusterId: OTHER_CLUSTER };
     assert.equal(checkHello(hello, policy).refusal, "noCommonVersion");
   });
 });
 
 describe("commonProtocol", () => {
   it("is the newest version that both sides support", () => {
-    assert.equal(commonProtocol(peer), 1);
-    assert.equal(commonProtocol({ ...peer, protocolMax: 13 }), 12);
+    assert.equal(commonProtocol(peer), 12);
+    assert.equal(commonProtocol({ ...peer, protocolMax: 14 }), 13);
   });
 });

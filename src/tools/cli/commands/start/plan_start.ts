@@ -190,6 +190,7 @@ function commonOptions(
     insecure: values.insecure && !(requiresTls && sendsTokenInPlaintext(values)),
     ownUserOnly: !requiresTls && !values.insecure,
     version: context.program.version,
+    formatFloor: context.program.formatFloor,
   };
 }
 

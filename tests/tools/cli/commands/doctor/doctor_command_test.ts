@@ -68,8 +68,9 @@ describe("raft doctor", () => {
 
   it("reports two clusters as a problem with a fix, but passes the quorum check", async () => {
     const notes = ["two clusters: a and b", "two clusters, fix: leave it out"];
+    const noteCodes = ["other_cluster", "other_cluster_fix"] as const;
     const cluster = clusterOf(
-      statusOf({ nodeId: 1, role: "leader", notes, members: [memberOf(1)] }),
+      statusOf({ nodeId: 1, role: "leader", notes, noteCodes, members: [memberOf(1)] }),
     );
     const { exit, statuses, text } = await examine([], { cluster });
     assert.deepEqual([exit, statuses["two clusters"], statuses["quorum"]], [8, "problem", "ok"]);

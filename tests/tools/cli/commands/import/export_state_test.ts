@@ -72,23 +72,16 @@ describe("raft export of typed state", () => {
     textOf(await world.outcome(running), 141);
   });
 
-  // A SQL cluster has no keys to export below format 12.
-  const others = [["sql.ts --hold-format", /raft sql export/], [
-    "counter.ts",
-    /raft query/,
-  ]] as const;
-  for (const [file, command] of others) {
-    it(`names another command for ${file}, and does not report bad data`, async () => {
-      const world = new AdviceWorld();
-      await world.form(1, `--state-machine ${file}`);
-      await world.execOn(1, "snapshot save saved");
-      for (const line of ["export", "export --snapshot saved"]) {
-        const [exit, output, fix] = await failureOf(world, line);
-        assert.deepEqual([exit, output], [2, ""]);
-        assert.match(fix, command);
-      }
-    });
-  }
+  it("names another command for a custom state machine, and does not report bad data", async () => {
+    const world = new AdviceWorld();
+    await world.form(1, "--state-machine counter.ts");
+    await world.execOn(1, "snapshot save saved");
+    for (const line of ["export", "export --snapshot saved"]) {
+      const [exit, output, fix] = await failureOf(world, line);
+      assert.deepEqual([exit, output], [2, ""]);
+      assert.match(fix, /raft query/);
+    }
+  });
 
   it("names raft sql export if a SQL cluster has no keys yet", async () => {
     const world = new AdviceWorld();

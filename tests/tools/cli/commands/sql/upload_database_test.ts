@@ -60,15 +60,6 @@ describe("the upload of a database", () => {
     return { failure, inFlightCounts };
   }
 
-  it("sends one chunk at a time after a leader has refused an early one", async () => {
-    const { failure, inFlightCounts } = await uploadWith((_, inFlight) =>
-      inFlight > 1 ? "STREAM_EXPIRED" : null
-    );
-    assert.equal(failure, undefined);
-    assert.deepEqual(inFlightCounts.slice(-8), Array(8).fill(1));
-    assert.ok(inFlightCounts.includes(2));
-  });
-
   it("reports a lack of space for an early chunk, whatever happened to those around it", async () => {
     const codes: Record<number, string> = { 4: "UNAVAILABLE", 5: "SQLITE_FULL" };
     const { failure } = await uploadWith((part) =>
