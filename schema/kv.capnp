@@ -191,6 +191,10 @@ struct Command {
       despiteKeys @32 :Bool;
       # If false, the command does nothing unless the store is empty.
     }
+
+    discardHistory @33 :Void;
+    # Discards the whole history of changes, including the latest revision. The retention limits
+    # stay. The result is `history`. Needs cluster format 14.
   }
 }
 

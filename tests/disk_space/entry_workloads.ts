@@ -13,12 +13,17 @@ const documents = defineStateMachine({ texts: new Map<number, string>() })
   .command("put", z.object({ id: z.int(), text: z.string() }), ({ texts }, { id, text }) => {
     texts.set(id, text);
   })
-  .command("remove", z.int(), ({ texts }, id) => texts.delete(id));
+  .command("remove", z.int(), ({ texts }, id) => texts.delete(id))
+  .command("clear", ({ texts }) => texts.clear());
+
+/** The entries that outgrow the disk have ids from this one on. */
+const FIRST_EXCESS_ID = 900_000;
 
 abstract class EntryWorkload implements Workload {
   repeatShrink = null;
   readonly #countMax: number;
   #count = 0;
+  #nextExcessId = FIRST_EXCESS_ID;
 
   constructor(protected readonly cluster: SmallCluster) {
     // The advised disk has twice the size of the state, plus 128 MiB.
@@ -54,6 +59,10 @@ abstract class EntryWorkload implements Workload {
     return failure;
   }
 
+  protected growExcess(): Promise<string | null> {
+    return this.#putAll(Array.from({ length: ENTRIES_PER_WRITE }, () => this.#nextExcessId++));
+  }
+
   neededBytes(): number {
     return this.#count * MIB;
   }
@@ -72,6 +81,12 @@ async function firstFailure(writes: readonly Promise<unknown>[]): Promise<string
 export class KeysWorkload extends EntryWorkload {
   readonly canAlwaysDelete = true;
   readonly #keys = new KeyValueClient(this.cluster.client);
+  /** One revision deletes every key, and the history has space for all of their values. */
+  readonly overflow = {
+    prepare: () => this.#keys.keepHistory({ changesMax: 100_000, bytesMax: 4_000 * MIB }),
+    grow: () => this.growExcess(),
+    delete: () => firstFailure([this.#keys.deletePrefix("k")]),
+  };
 
   constructor(cluster: SmallCluster) {
     super(cluster);
@@ -95,6 +110,10 @@ export class KeysWorkload extends EntryWorkload {
 export class TypedWorkload extends EntryWorkload {
   readonly hasUnknownSize = true;
   readonly #documents = documents.client(this.cluster.client);
+  readonly overflow = {
+    grow: () => this.growExcess(),
+    delete: () => firstFailure([this.#documents.clear()]),
+  };
 
   constructor(cluster: SmallCluster) {
     super(cluster);

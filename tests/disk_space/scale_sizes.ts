@@ -25,7 +25,7 @@ const SIZES: Record<string, string> = {
   "pages/flush_lag.ts": "FLUSH_PAGES LARGE_CHANGE_PAGES",
   "pages/page_journal.ts": "MEMORY_PAGES_MAX MOVED_PAGES_MAX slotsKept",
   "pages/file_syncs.ts": "JOURNAL_SYNC_BYTES DATABASE_SYNC_BYTES",
-  "key_value/key_value_store.ts": "HISTORY_GROWTH_BYTES",
+  "driver/history_discard.ts": "HISTORY_BYTES_MIN",
 };
 
 interface Build {

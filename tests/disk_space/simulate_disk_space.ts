@@ -6,6 +6,8 @@
  * within 15 seconds, and every node must catch up. Other files may break these rules while they
  * exist. An interrupted shrink may break them until the operator has followed the advice.
  *
+ * In the end, keys and typed state grow until they are rejected. One deletion must then make room.
+ *
  * scale_sizes.ts must have been loaded first. run_seeds.ts does that.
  */
 import assert from "node:assert/strict";
@@ -87,6 +89,30 @@ class DiskSpaceRun {
     }
     this.#note("calm");
     await this.#update(Math.min(cluster.diskBytes / 2, 600 * MIB) / WRITE_BYTES);
+    await this.#requireCatchUp();
+    if (workload.overflow !== undefined) await this.#overflow(workload.overflow);
+  }
+
+  /** The state outgrows its disk, maybe beside files that stay. One deletion must make room again. */
+  async #overflow(overflow: NonNullable<Workload["overflow"]>): Promise<void> {
+    const cluster = this.#cluster;
+    const { prng, servers } = cluster;
+    this.#note("overflow");
+    await overflow.prepare?.();
+    const systemBytes = prng.pick([0, 400 * MIB]);
+    for (const server of servers) await cluster.addSystemFiles(server, systemBytes);
+    let failure: string | null = null;
+    while (failure === null) failure = await this.#repeat(overflow.grow);
+    if (prng.chance(0.3)) await cluster.restart(cluster.leader, "kill");
+    const deletionFailure = await this.#repeat(overflow.delete);
+    assert.ok(deletionFailure === null, `Blocked deletion: ${deletionFailure}`);
+    if (this.#workload.hasUnknownSize) await cluster.pause(RETRY_MS_MAX);
+    failure = await this.#repeat(overflow.grow);
+    assert.ok(failure === null, `Blocked writes after a deletion: ${failure}`);
+    // Two larger disks have continued without the small one. Only a larger disk helps that node.
+    const sizeOf = ({ host }: Server) => host.disk.faults.capacityBytes;
+    const small = servers.filter((one) => servers.some((other) => sizeOf(other) > sizeOf(one)));
+    if (small.length === 1) small[0]!.host.disk.faults.capacityBytes *= 2;
     await this.#requireCatchUp();
   }
 

@@ -20,6 +20,8 @@ export interface Workload {
   update: Write;
   /** Deletes a large part of the state. */
   delete: Write;
+  /** Lets the state outgrow its disk, and then deletes all of it with one command. */
+  readonly overflow?: { prepare?(): Promise<unknown>; grow: Write; delete: Write };
   /** Further writes that must succeed, by name. */
   readonly writes?: Readonly<Record<string, Write>>;
   /** Steps that leave a change incomplete, by name. */

@@ -198,7 +198,8 @@ export enum Command_Which {
     SET_ACCESS = 11,
     SET_QUOTA = 12,
     LEASE_GRANT_AS = 13,
-    RAISE_REVISION = 14
+    RAISE_REVISION = 14,
+    DISCARD_HISTORY = 15
 }
 export class Command extends __S {
     static readonly PUT = Command_Which.PUT;
@@ -216,6 +217,7 @@ export class Command extends __S {
     static readonly SET_QUOTA = Command_Which.SET_QUOTA;
     static readonly LEASE_GRANT_AS = Command_Which.LEASE_GRANT_AS;
     static readonly RAISE_REVISION = Command_Which.RAISE_REVISION;
+    static readonly DISCARD_HISTORY = Command_Which.DISCARD_HISTORY;
     static override readonly _capnp = { displayName: "Command", id: "92343f42fbe4a8ab", size: new __O(24, 3) };
     getPut(): Command_Put {
         __S.testWhich("put", __S.getUint16(2, this), 0, this);
@@ -367,6 +369,8 @@ export class Command extends __S {
     }
     isRaiseRevision(): boolean { return __S.getUint16(2, this) === 14; }
     setRaiseRevision(): void { __S.setUint16(2, 14, this); }
+    isDiscardHistory(): boolean { return __S.getUint16(2, this) === 15; }
+    setDiscardHistory(): void { __S.setUint16(2, 15, this); }
     override toString(): string { return "Command_" + super.toString(); }
     which(): Command_Which { return __S.getUint16(2, this); }
 }

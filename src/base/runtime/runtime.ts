@@ -513,7 +513,7 @@ export interface FileSystem {
   freeBytes(path: string): Promise<number | null>;
   /**
    * Returns the free space that the file system of `path` would have without any file, or null if
-   * it is unknown. Blocks that are reserved for root do not count.
+   * it is unknown. Blocks that are reserved for root or for metadata do not count.
    *
    * @ignore
    */

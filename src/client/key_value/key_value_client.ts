@@ -681,7 +681,8 @@ export class KeyValueClient {
 
   /**
    * Sets the retention limits of the change history. The store keeps the most recent changes that
-   * fit both limits. It always keeps the latest revision, regardless of its size.
+   * fit both limits. It keeps the latest revision regardless of its size. While the cluster rejects
+   * writes for lack of disk space or memory, the leader discards the whole history.
    *
    * @example
    * ```ts

@@ -41,6 +41,7 @@ const RECORDED_EVENTS = new Set([
   "failed",
   "fork",
   "fork_ended",
+  "history_discarded",
   "hold_ignored",
   "hold_kept",
   "leader",

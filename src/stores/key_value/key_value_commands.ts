@@ -96,6 +96,8 @@ export function applyKeyValueCommand(
       return applyCompact(data, command);
     case "keepHistory":
       return applyKeepHistory(data, command);
+    case "discardHistory":
+      return applyDiscardHistory(data);
     case "setAccess":
       return data.settings.setAccess(command, revision);
     case "setQuota":
@@ -274,6 +276,12 @@ function* applyCompact({ table }: KeyValueData, { revision }: KvCompact): LongWo
   if (revision <= keptFrom) return { type: "compacted", revision: lastRevision, keptFrom };
   history.compact(revision);
   yield* history.giveBack();
+  return describeHistory(table);
+}
+
+function* applyDiscardHistory({ table }: KeyValueData): LongWork<KvResult> {
+  table.history.compact(table.history.lastRevision + 1);
+  yield* table.history.giveBack();
   return describeHistory(table);
 }
 

@@ -126,6 +126,8 @@ function addCommand(fields: FieldHash, command: KvCommand): void {
       return addRules(fields, command.rules);
     case "setQuota":
       return fields.add(command.quotaBytes);
+    case "discardHistory":
+      return fields.add();
     case "raiseRevision":
       return fields.add(command.above, command.despiteKeys);
     default:

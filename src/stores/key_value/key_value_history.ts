@@ -19,8 +19,8 @@
  * records a single write, at the position of the expiry.
  *
  * **Limits.** The oldest changes are compacted one whole revision at a time. The latest revision is
- * retained regardless of its size, so an up-to-date watcher receives every change. Retention
- * depends only on the log, so it is the same on every node.
+ * retained regardless of its size, so an up-to-date watcher receives every change. Only a
+ * command removes it. Retention depends only on the log, so it is the same on every node.
  *
  * @module
  */

@@ -119,6 +119,7 @@ function commandGrowth(data: KeyValueData, bytes: Uint8Array): number | null {
     case "keepHistory":
     case "setAccess":
     case "setQuota":
+    case "discardHistory":
     case "raiseRevision":
       return null;
     default:

@@ -64,6 +64,7 @@ const ADMINISTRATIVE_TAGS: readonly Command_Which[] = [
   Command_Which.SET_QUOTA,
   Command_Which.COMPACT,
   Command_Which.KEEP_HISTORY,
+  Command_Which.DISCARD_HISTORY,
   Command_Which.RAISE_REVISION,
 ];
 
@@ -190,6 +191,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
         return this.#checkTransaction(command);
       case "compact":
       case "keepHistory":
+      case "discardHistory":
       case "raiseRevision":
         return this.#requireOperator("the history");
       case "setAccess":

@@ -60,6 +60,7 @@ const TAGS = {
   write: 29,
   leaseGrantAs: 30,
   raiseRevision: 31,
+  discardHistory: 32,
 } as const;
 
 const UTF_8 = new TextEncoder();
@@ -102,6 +103,8 @@ function hashCommand(command: KvCommand): number {
       );
     case "setQuota":
       return hashFields(command.type, command.quotaBytes);
+    case "discardHistory":
+      return hashFields(command.type);
     case "raiseRevision":
       return hashFields(command.type, command.above, command.despiteKeys ? 1 : 0);
     default:

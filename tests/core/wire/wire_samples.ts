@@ -492,6 +492,7 @@ export const kvCommands: readonly KvCommand[] = [
   { type: "setQuota", quotaBytes: 2 ** 40 },
   { type: "raiseRevision", above: 2 ** 40, despiteKeys: true },
   { type: "raiseRevision", above: 0, despiteKeys: false },
+  { type: "discardHistory" },
 ];
 
 /** Every query of the key-value state machine. */

@@ -111,6 +111,7 @@ export const COMMANDS: {
   keepHistory: tagged("keepHistory", { changesMax: integer, bytesMax: integer }),
   setAccess: tagged("setAccess", { rules: fc.array(rule, { maxLength: 3 }), revision: integer }),
   setQuota: tagged("setQuota", { quotaBytes: integer }),
+  discardHistory: fc.constant({ type: "discardHistory" }),
   raiseRevision: tagged("raiseRevision", { above: integer, despiteKeys: flag }),
 };
 

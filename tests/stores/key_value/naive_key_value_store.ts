@@ -90,7 +90,8 @@ export class NaiveKeyValueStore {
     if (
       command.type === "transaction" || command.type === "compact" ||
       command.type === "keepHistory" || command.type === "setAccess" ||
-      command.type === "setQuota" || command.type === "raiseRevision"
+      command.type === "setQuota" || command.type === "raiseRevision" ||
+      command.type === "discardHistory"
     ) return INVALID;
     if (command.type === "deletePrefix") {
       const found = this.#withPrefix(command.prefix);

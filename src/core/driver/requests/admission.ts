@@ -105,6 +105,19 @@ export class AdmissionControl {
   }
 
   /**
+   * Rejects the queued commands that were admitted before writes became restricted, and returns the
+   * others. A full queue is larger than the space that must remain for deletions.
+   */
+  recheckSpace(proposals: Proposal[]): Proposal[] {
+    if (!this.#space.isRestricted) return proposals;
+    return proposals.filter((proposal) => {
+      const error = this.#isRestricted(proposal) ? this.#quotaError(proposal) : null;
+      if (error !== null) proposal.sink.proposalFailed(proposal.correlationId, error);
+      return error === null;
+    });
+  }
+
+  /**
    * Rejects a command that needs a newer state machine version. The check uses the version in the
    * applied state, because no other leader can revert it and `gate.refusal` validates against it.
    */
@@ -171,11 +184,16 @@ export class AdmissionControl {
     return denied === null || isLeader ? denied : this.#leaderContact.notLeader();
   }
 
-  #quotaError({ commandId, command }: Proposal): RaftError | null {
+  #isRestricted({ sink, commandId, command }: Proposal): boolean {
+    if (!this.#space.isRestricted || sink.isInternal === true) return false;
+    return this.#options.gate.addsData(commandId, command);
+  }
+
+  #quotaError(proposal: Proposal): RaftError | null {
+    const { commandId, command } = proposal;
     const { gate, limitReports } = this.#options;
-    const isRestricted = this.#space.isRestricted && gate.addsData(commandId, command);
-    const error = isRestricted
-      ? overdrawnError(gate.store.database !== null)
+    const error = this.#isRestricted(proposal)
+      ? overdrawnError(gate.store)
       : gate.capacityError(commandId, command);
     if (!(error instanceof RefusedError)) return error;
     // The command may be a retry that a previous leader has already appended. It would then be

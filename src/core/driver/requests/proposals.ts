@@ -134,12 +134,7 @@ export class Proposals {
     return taken;
   }
 
-  /** The batch must be appended or rejected before the next call. */
-  takeBatch(bytesMax: number): ProposalBatch {
-    return this.startBatch(this.takeWaiting(bytesMax));
-  }
-
-  /** Like `takeBatch`, for proposals from `takeWaiting`. */
+  /** Takes proposals from `takeWaiting`. The batch must be appended or rejected before the next call. */
   startBatch(proposals: readonly Proposal[]): ProposalBatch {
     assert(this.#pendingBatch === null, "another batch is in progress");
     this.#pendingBatch = { proposals, firstIndex: 0 };

@@ -34,6 +34,9 @@ import type { SpaceProbe } from "./space_probe.ts";
 /** No entry starts a check on a full disk, in a paused import, or after a flush. */
 const RECHECK_MS = 500;
 
+/** Other programs can fill the disk while this node writes too little to start a check. */
+const IDLE_CHECK_MS = 10_000;
+
 /** After this many failed snapshots in a row, writes no longer wait for the next attempt. */
 const AWAITED_FAILURES_MAX = 2;
 
@@ -66,6 +69,7 @@ export class DiskSpace {
   #isApplyPaused = false;
   #isStopped = false;
   #recheckTimer: TimerHandle | null = null;
+  #idleTimer: TimerHandle | null = null;
 
   constructor(options: SpaceOptions, driver: DiskSpaceDriver) {
     this.#options = options;
@@ -104,6 +108,7 @@ export class DiskSpace {
   stop(): void {
     this.#isStopped = true;
     if (this.#recheckTimer !== null) this.#options.clock.clearTimer(this.#recheckTimer);
+    if (this.#idleTimer !== null) this.#options.clock.clearTimer(this.#idleTimer);
   }
 
   /** Call it after each batch of applied entries. */
@@ -233,6 +238,12 @@ export class DiskSpace {
     this.#driver.applyLoop.setPaused(this.#isApplyPaused = isPaused);
   }
 
+  #restartIdleTimer(): void {
+    const { clock } = this.#options;
+    if (this.#idleTimer !== null) clock.clearTimer(this.#idleTimer);
+    this.#idleTimer = clock.setTimer(() => void this.check(), IDLE_CHECK_MS);
+  }
+
   async #runDueChecks(): Promise<void> {
     try {
       do {
@@ -244,6 +255,7 @@ export class DiskSpace {
       this.#driver.fail(error);
     }
     this.#checking = null;
+    if (!this.#isStopped) this.#restartIdleTimer();
   }
 
   async #updatePlan(): Promise<void> {

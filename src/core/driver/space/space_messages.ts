@@ -4,8 +4,10 @@
  * @module
  */
 import { RefusedError } from "../../../base/errors.ts";
+import { SHORT_COMMAND_BYTES_MAX } from "../../../base/limits.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { formatSize } from "../../config/units.ts";
+import type { Store } from "../../state_machine/store.ts";
 import { SEE_STATUS_FIX } from "../driver_advice.ts";
 
 const OTHER_FILES_FIX = "remove other files from the disk";
@@ -36,7 +38,7 @@ export function describeMissingSpace(space: MissingSpace): string {
   const sizes = `the next snapshot needs ${formatSize(availableBytes - headroomBytes)}, and only ` +
     `${formatSize(Math.max(0, availableBytes))} is available`;
   const hasOtherFiles = otherBytes >= -headroomBytes;
-  const cause = hasOtherFiles ? "other files and its log have" : "its log has";
+  const cause = hasOtherFiles ? "other files and its own have" : "its own files have";
   const effect = space.isOverdrawn
     ? `the node is overdrawn, because ${cause} used that space`
     : "the log cannot be compacted, so writes will fill the disk";
@@ -45,10 +47,14 @@ export function describeMissingSpace(space: MissingSpace): string {
 }
 
 /** Returns the error for a write that an overdrawn cluster does not admit. */
-export function overdrawnError(hasDatabase: boolean): RefusedError {
+export function overdrawnError(store: Pick<Store, "addsData" | "database">): RefusedError {
+  const hasDatabase = store.database !== null;
+  const shortCommands = `a command counts as such a write if it has at most ${
+    formatSize(SHORT_COMMAND_BYTES_MAX)
+  }`;
   return new RefusedError(
     "The write was not applied because the disks have no space for the next snapshot",
-    [RESTRICTION],
+    store.addsData === null ? [RESTRICTION, shortCommands] : [RESTRICTION],
     {
       fix: [SEE_STATUS_FIX, `${OTHER_FILES_FIX}, or ${snapshotSpaceFix(hasDatabase)}`],
       lacks: "room",

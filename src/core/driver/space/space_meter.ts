@@ -3,7 +3,12 @@
  *
  * @module
  */
-import { SCRATCH_BYTES_MIN, SPACE_CHECK_BYTES, SPACE_RESERVE_BYTES } from "../../../base/limits.ts";
+import {
+  SCRATCH_BYTES_MIN,
+  SEGMENT_BYTES_DEFAULT,
+  SPACE_CHECK_BYTES,
+  SPACE_RESERVE_BYTES,
+} from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import { hasQuorum } from "../../consensus/quorum.ts";
 import { ownFileBytes } from "../../storage/directory/own_file_bytes.ts";
@@ -101,8 +106,6 @@ export class SpaceMeter {
     // The log can take the space of a snapshot only if both are on one disk.
     const sharesDisk = Math.abs(logFreeBytes - freeBytes) < SPACE_RESERVE_BYTES;
     const otherBytes = fits || !sharesDisk ? Infinity : await this.#otherBytes(freeBytes);
-    // Without an estimate, only another attempt shows whether a deletion has helped.
-    const needsAttempt = taker.failure?.lacksSpace === true && gate.snapshotBytes === null;
     return {
       ...this.stateSizes,
       freeBytes: freeBytes + writtenBytes,
@@ -111,11 +114,15 @@ export class SpaceMeter {
       scratchBytes: scratchBytes < SCRATCH_BYTES_MIN ? Math.min(0, scratchBytes) : scratchBytes,
       otherBytes,
       logBytes: log.usage?.bytes ?? 0,
+      // With small segments, the writes between two checks still need as much space.
+      segmentBytes: Math.max(log.segmentBytes ?? 0, SEGMENT_BYTES_DEFAULT),
       freeableLogBytes: taker.freeableLogBytes,
       backlogBytes: this.#backlogBytes,
       snapshot: this.#snapshotSize,
       leaderStagedBytes: store.database?.isReplicatingWal ? store.database.stagedBytes ?? 0 : 0,
-      mayHaveShrunk: taker.hasShrunk || needsAttempt,
+      hasEstimate: gate.snapshotBytes !== null,
+      hasSnapshotFailed: taker.failure?.lacksSpace === true,
+      hasShrunk: taker.hasShrunk,
       canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,
       isApplying: this.#isApplying,
       wouldRestrictWrites: !fits && store.addsData !== null && !this.#hasQuorumElsewhere,

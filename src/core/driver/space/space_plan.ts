@@ -10,7 +10,8 @@
  * - _Scratch_ is the part of a database's WAL and journal that the node can free without a snapshot.
  * - _Available_ space is the free space plus scratch.
  * - The _reserve_ is the free space that the log must leave.
- * - A node is _overdrawn_ if its own log has taken the space of the next snapshot.
+ * - A node is _overdrawn_ if its own log has taken the space of the next snapshot, or if that
+ *   snapshot does not fit and the disk is nearly full.
  *
  * @module
  */
@@ -26,6 +27,9 @@ import {
 
 /** A disk with less free space counts as full anyway, so this reserve cannot prevent a deletion. */
 const SAVE_RESERVE_BYTES_MAX = STATE_FREE_BYTES_MIN / 2;
+
+/** The log allocates one more segment after a check. The others are for deletions and renewals. */
+const LAST_SEGMENTS = 3;
 
 /** The sizes that a node knows without measuring its disk. */
 export interface StateSizes {
@@ -51,6 +55,7 @@ export interface SpaceSizes extends StateSizes {
   /** The size of other programs' files. Infinity if it is unknown. */
   readonly otherBytes: number;
   readonly logBytes: number;
+  readonly segmentBytes: number;
   /** The applied entries that a snapshot would make unnecessary. */
   readonly freeableLogBytes: number;
   /** The committed entries that wait to be applied. They may add as much state. */
@@ -65,8 +70,12 @@ export interface SpaceSizes extends StateSizes {
   readonly incomingBytes: number;
   /** True if the node has no space for more entries, or for the leader's snapshot. */
   readonly isBlocked: boolean;
-  /** True if the state may have shrunk so much that only a new snapshot shows its size. */
-  readonly mayHaveShrunk: boolean;
+  /** True if the store estimates the size of its snapshot, so that the node notices a deletion. */
+  readonly hasEstimate: boolean;
+  /** True if the last snapshot has run out of space. */
+  readonly hasSnapshotFailed: boolean;
+  /** True if the database has shrunk so much that a snapshot is due. */
+  readonly hasShrunk: boolean;
   /** True if a snapshot is running, or if a new one would free space. */
   readonly canCompact: boolean;
   /** True if committed entries wait to be applied. A later snapshot can then free them. */
@@ -142,6 +151,7 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
   const keptScratchBytes = releasesScratch ? 0 : scratchBytes;
   const scratchMarginBytes = sizes.hasDatabase ? Math.max(0, marginBytes - keptScratchBytes) : 0;
   const isLow = needsSnapshot || isBlocked || isSpaceLow(sizes, freeBytes, marginBytes);
+  const isOverdrawn = !fits && hasOverdrawn(sizes, availableBytes);
   const plan = {
     availableBytes,
     headroomBytes,
@@ -150,9 +160,9 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
     waivedReserveBytes: keepsReserve ? null : fits ? 0 : reserveBesideOtherFiles(sizes),
     needsSnapshot,
     isLow,
-    beginsSnapshot: isLow && shouldBeginSnapshot(sizes, needsSnapshot),
+    beginsSnapshot: isLow && shouldBeginSnapshot(sizes, { needsSnapshot, isOverdrawn }),
     releasesScratch,
-    isOverdrawn: !fits && isOverdrawn(sizes, availableBytes),
+    isOverdrawn,
   };
   assertConsistent(plan, sizes);
   return plan;
@@ -248,11 +258,18 @@ function snapshotGrowth(state: StateSizes, marginBytes: number): number {
 }
 
 /** Applies while space is low. */
-function shouldBeginSnapshot(sizes: SpaceSizes, needsSnapshot: boolean): boolean {
+function shouldBeginSnapshot(
+  sizes: SpaceSizes,
+  { needsSnapshot, isOverdrawn }: Pick<SpacePlan, "needsSnapshot" | "isOverdrawn">,
+): boolean {
   const { freeBytes, snapshot, nextSnapshotBytes, storedSnapshotBytes } = sizes;
-  if (sizes.mayHaveShrunk) return true;
+  if (sizes.hasShrunk) return true;
+  // Without an estimate, only an attempt shows whether a deletion has helped.
+  if (!sizes.hasEstimate && (sizes.hasSnapshotFailed || isOverdrawn)) return true;
   if (needsSnapshot) return freeBytes >= snapshot.bytesMin;
-  if (sizes.shrinkTargetBytes !== null || freeBytes < nextSnapshotBytes) return false;
+  if (sizes.shrinkTargetBytes !== null || freeBytes < snapshot.bytesMin) return false;
+  // Between the two bounds, only an attempt shows whether the snapshot fits.
+  if (freeBytes < nextSnapshotBytes) return sizes.canCompact;
   return sizes.freeableLogBytes >= Math.max(SPACE_CHECK_BYTES, storedSnapshotBytes / 4);
 }
 
@@ -282,12 +299,15 @@ function shouldFinishChange(sizes: SpaceSizes, headroomBytes: number): boolean {
 /**
  * Other files may be temporary, so they make no node overdrawn while their removal would help. The
  * margin is for the log's next segment and for one change, which can both precede the next check.
+ * The other files may also stay, so they never excuse the use of the last segments.
  */
-function isOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
+function hasOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
   const missingBytes = (sizes.shrinkTargetBytes ?? sizes.snapshot.bytesMax) - availableBytes;
+  if (missingBytes <= 0) return false;
+  if (availableBytes < LAST_SEGMENTS * sizes.segmentBytes) return true;
   const fitsWithoutLog = missingBytes - sizes.otherBytes < sizes.logBytes;
   const fitsWithoutOtherFiles = missingBytes + SPACE_RESERVE_BYTES <= sizes.otherBytes;
-  return missingBytes > 0 && sizes.canCompact && fitsWithoutLog && !fitsWithoutOtherFiles;
+  return sizes.canCompact && fitsWithoutLog && !fitsWithoutOtherFiles;
 }
 
 /**

@@ -140,6 +140,9 @@ export interface Log {
   /** The number of segments and their size on disk, including preallocated bytes. */
   readonly usage?: { readonly segments: number; readonly bytes: number };
 
+  /** The size up to which the log allocates space at once. */
+  readonly segmentBytes?: number;
+
   /** Tells the log that other files may evict its preallocated blocks from the page cache. */
   expectColdBlocks?(): void;
 

@@ -182,6 +182,15 @@ export class SegmentedLog implements Log {
   }
 
   /**
+   * See {@linkcode Log.segmentBytes}.
+   *
+   * @ignore
+   */
+  get segmentBytes(): number {
+    return this.#store.spares.fullSegmentBytes;
+  }
+
+  /**
    * See {@linkcode Log.expectColdBlocks}.
    *
    * @ignore

@@ -42,7 +42,7 @@ class AbandonedError extends Error {}
 export class SpareSegments {
   readonly #runtime: Runtime;
   readonly #directory: string;
-  readonly #fullSegmentBytes: number;
+  readonly fullSegmentBytes: number;
   #nextSpareBytes: number;
   /** If true, spares are reserved instead of filled with zeros. */
   skipsZeroFill = false;
@@ -63,7 +63,7 @@ export class SpareSegments {
     assert(fullBytes % 512 === 0, () => `segment size ${fullBytes} is not a multiple of 512`);
     this.#runtime = runtime;
     this.#directory = directory;
-    this.#fullSegmentBytes = fullBytes;
+    this.fullSegmentBytes = fullBytes;
     this.#nextSpareBytes = Math.min(fullBytes, SEGMENT_BYTES_MIN);
     this.growTo(fullBytes * SEGMENT_FIRST_PART);
   }
@@ -71,13 +71,13 @@ export class SpareSegments {
   growTo(bytes: number): void {
     const roundedBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
     this.#nextSpareBytes = Math.min(
-      this.#fullSegmentBytes,
+      this.fullSegmentBytes,
       Math.max(this.#nextSpareBytes, roundedBytes),
     );
   }
 
   shrink(): void {
-    this.#nextSpareBytes = Math.min(this.#fullSegmentBytes, SEGMENT_BYTES_MIN);
+    this.#nextSpareBytes = Math.min(this.fullSegmentBytes, SEGMENT_BYTES_MIN);
   }
 
   get isReady(): boolean {
@@ -117,7 +117,7 @@ export class SpareSegments {
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
-    if (bytes > this.#fullSegmentBytes) return this.#createSpare(bytes);
+    if (bytes > this.fullSegmentBytes) return this.#createSpare(bytes);
     // Grow first, so that later spares are large enough even if this attempt runs out of space.
     this.growTo(bytes);
     const prepared = this.#nextSpare;

@@ -250,6 +250,11 @@ export interface KvRaiseRevision {
   readonly despiteKeys: boolean;
 }
 
+/** Discards the whole history, including the latest revision. The retention limits stay. */
+export interface KvDiscardHistory {
+  readonly type: "discardHistory";
+}
+
 export type KvCommand =
   | KvPut
   | KvDelete
@@ -263,7 +268,8 @@ export type KvCommand =
   | KvKeepHistory
   | KvSetAccess
   | KvSetQuota
-  | KvRaiseRevision;
+  | KvRaiseRevision
+  | KvDiscardHistory;
 
 export interface KvGet {
   readonly type: "get";

@@ -73,6 +73,7 @@ const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
   [Command_Which.SET_QUOTA]: 3,
   [Command_Which.LEASE_GRANT_AS]: 4,
   [Command_Which.RAISE_REVISION]: 5,
+  [Command_Which.DISCARD_HISTORY]: 14,
 };
 
 /** Returns the minimum cluster format that an encoded command requires. */

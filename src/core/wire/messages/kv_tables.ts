@@ -181,6 +181,7 @@ const LATER_COMMAND_MEMBERS: UnionEncodings<LaterReleaseCommand> = {
     remainingSeconds: optional(uint32, 0),
   }),
   raiseRevision: group({ above: integer, despiteKeys: bool }),
+  discardHistory: group({}),
 };
 
 export const LATER_COMMANDS = unionCodec<LaterReleaseCommand>(

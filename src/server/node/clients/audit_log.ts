@@ -164,6 +164,8 @@ function describeCommand(
       return ["compact_history", { revision: command.revision }];
     case "keepHistory":
       return ["keep_history", { changesMax: command.changesMax, bytesMax: command.bytesMax }];
+    case "discardHistory":
+      return ["discard_history", {}];
     case "raiseRevision":
       return ["raise_revision", { above: command.above }];
   }

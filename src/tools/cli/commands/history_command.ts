@@ -49,7 +49,8 @@ export const historyKeep = declareCommand({
   description:
     "Changes beyond the new limits are discarded immediately. Every node keeps the history in " +
     "memory: a change takes about 200 bytes, plus the previous value of the key. The last " +
-    "revision is always retained.",
+    "revision is retained regardless of its size. While the cluster rejects writes for lack of " +
+    "disk space or memory, the leader discards the whole history.",
   examples: {
     "raft history keep --changes 1000000 --size 512MiB":
       "retain up to 1,000,000 changes or 512 MiB",

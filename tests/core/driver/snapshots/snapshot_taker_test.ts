@@ -334,7 +334,7 @@ describe("SnapshotTaker", () => {
     world.reach({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.runUntilIdle();
     assert.deepEqual(world.compacted, [12, 20], "replicated entries first");
-    assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
+    assert.deepEqual(world.indexes, [20, 21], "only an attempt shows whether another one fits");
   });
 
   it("does not compact unapplied log entries that are covered by a snapshot that was received but not yet restored", async () => {
@@ -741,6 +741,7 @@ describe("a large pending change of a database", () => {
   it("leaves no timer after a stop", async () => {
     const { world } = await postponed();
     world.taker.stop();
+    world.space.stop();
     assert.equal(world.clock.waiting, 0);
   });
 });

@@ -12,6 +12,7 @@ function planFor(changes: Partial<SpaceSizes>) {
     scratchBytes: 0,
     otherBytes: 0,
     logBytes: 80,
+    segmentBytes: 16,
     shrinkTargetBytes: null,
     leaderStagedBytes: 0,
     changeBytes: null,
@@ -24,7 +25,9 @@ function planFor(changes: Partial<SpaceSizes>) {
     saveBytes: 0,
     freeableLogBytes: 0,
     backlogBytes: 0,
-    mayHaveShrunk: false,
+    hasEstimate: true,
+    hasSnapshotFailed: false,
+    hasShrunk: false,
     canCompact: true,
     isApplying: false,
     wouldRestrictWrites: true,
@@ -67,6 +70,23 @@ describe("the plan for disk space", () => {
     assert.ok(!isOverdrawn({ otherBytes: 100 }), "other files have taken the space");
     assert.ok(!isOverdrawn({ otherBytes: Infinity }), "the other files are unknown");
     assert.ok(!isOverdrawn({ shrinkTargetBytes: 30 }), "the snapshot after the shrink fits");
+  });
+
+  it("finds a node overdrawn in its last three segments, whatever has filled the disk", () => {
+    const isOverdrawn = (sizes: Partial<SpaceSizes>) =>
+      planFor({ freeBytes: 47, otherBytes: 400, ...sizes }).isOverdrawn;
+    assert.ok(isOverdrawn({}));
+    assert.ok(isOverdrawn({ otherBytes: 0, logBytes: 16, canCompact: false }));
+    assert.ok(isOverdrawn({ freeBytes: 90, segmentBytes: 32 }));
+    assert.ok(!isOverdrawn({ freeBytes: 48 }));
+    assert.ok(!isOverdrawn({ shrinkTargetBytes: 30 }), "the snapshot after the shrink fits");
+  });
+
+  it("attempts a snapshot if nothing else shows whether it fits", () => {
+    const begins = (sizes: Partial<SpaceSizes>) => planFor(sizes).beginsSnapshot;
+    assert.ok(begins({ freeBytes: 120, nextSnapshotBytes: 150 }), "the state may have grown");
+    assert.ok(begins({ freeBytes: 40, hasEstimate: false }), "the state may have shrunk");
+    assert.ok(!begins({ freeBytes: 40 }));
   });
 
   it("keeps the snapshot possible after other files on a node that the leader does not protect", () => {

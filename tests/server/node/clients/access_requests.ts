@@ -89,6 +89,7 @@ export const COMMANDS: ByType<KvCommand> = {
   compact: ["operate", { revision: 1 }],
   keepHistory: ["operate", { changesMax: 10_000, bytesMax: 1_000_000 }],
   raiseRevision: ["operate", { above: 1, despiteKeys: false }],
+  discardHistory: ["operate", {}],
   setQuota: ["operate", { quotaBytes: 0 }],
   setAccess: ["rules", { rules: [], revision: 1 }],
 };

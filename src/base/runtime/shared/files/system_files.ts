@@ -18,7 +18,7 @@ import {
   type LockHolder,
 } from "../../runtime.ts";
 import { readOwners } from "./directory_owners.ts";
-import { diskBytes } from "./disk_bytes.ts";
+import { bytesForFiles, diskBytes } from "./disk_bytes.ts";
 import { retryWhileInUse } from "./file_in_use.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
 import { type GradualRemoval, removeGradually } from "./gradual_removal.ts";
@@ -160,9 +160,7 @@ export class SystemFileSystem implements FileSystem {
 
   async capacityBytes(path: string): Promise<number | null> {
     const found = await withFileError({ verb: "read the size of", path }, () => statfs(path));
-    if (found.blocks === 0) return null;
-    const reservedBlocks = found.bfree - found.bavail;
-    return diskBytes({ ...found, blocks: found.blocks - reservedBlocks }).totalBytes;
+    return found.blocks > 0 ? bytesForFiles(found) : null;
   }
 
   /** File systems that allocate inodes on demand report zero for both counts. */

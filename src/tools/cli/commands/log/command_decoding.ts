@@ -200,6 +200,8 @@ function describeKeyValueCommand(bytes: Uint8Array, isFull: boolean): DecodedEnt
       const text = `grant etcd lease ${etcdId} for ${formatDuration(command.ttlMs)}`;
       return { document: { ...command, etcdId }, text };
     }
+    case "discardHistory":
+      return { document: { ...command }, text: "discard the history" };
     case "raiseRevision": {
       const when = command.despiteKeys ? "" : " if the store is empty";
       return { document: { ...command }, text: `raise the revision above ${command.above}${when}` };

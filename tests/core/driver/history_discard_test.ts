@@ -1,0 +1,48 @@
+/** Tests how a leader discards the history of the keys, in the current and the previous format. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FORMAT_FLOOR, FORMAT_MAX } from "../../../src/base/types.ts";
+import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { decodeKvCommand } from "../../../src/core/wire/messages/kv_request_decoder.ts";
+import { discardCommands } from "../../../src/stores/key_value/history_commands.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
+import { addressOf, MembershipWorld } from "../../server/node/cluster/membership_world.ts";
+
+const IDS = [1, 2, 3];
+const BOUNDS = { changesMax: 777, bytesMax: 5_000_000 };
+const VALUE = new Uint8Array(400_000).fill(1);
+
+describe("a cluster whose disks have no space for a snapshot", () => {
+  for (const formatMax of [FORMAT_FLOOR, FORMAT_MAX]) {
+    it(`discards a deletion from the history of every node in format ${formatMax}`, async () => {
+      const world = new MembershipWorld("discard");
+      const peers = IDS.map((id) => ({ id, address: addressOf(id) }));
+      const stores = IDS.map((id) => {
+        const stateMachine = new KeyValueStore();
+        world.start(id, { formation: { kind: "peers", peers }, stateMachine, formatMax });
+        return stateMachine;
+      });
+      await world.settled(IDS);
+      const keys = new KeyValueClient(world.leader!.raft!.client);
+      await world.settle(keys.keepHistory(BOUNDS));
+      for (const key of ["a1", "a2", "a3", "b"]) await world.settle(keys.put(key, VALUE));
+      await world.settle(world.leader!.raft!.triggerSnapshot());
+      const { revision } = await world.settle(keys.deletePrefix("a"));
+
+      for (const id of IDS) world.node(id).machine.disk.faults.capacityBytes = 0;
+      await world.until(() => stores.every(({ history }) => history.bytes === 0));
+      for (const id of IDS) world.node(id).machine.disk.faults.capacityBytes = Infinity;
+      await world.settled(IDS);
+
+      for (const { history, keyCount } of stores) {
+        assert.deepEqual([history.bounds, history.keptFrom, keyCount], [BOUNDS, revision + 1, 1]);
+      }
+      assert.equal(new Set(stores.map((store) => store.stateHash().value)).size, 1);
+    });
+  }
+});
+
+it("restores no limits of the history that an unapplied entry may change", () => {
+  const commands = discardCommands(new KeyValueStore().history, FORMAT_FLOOR, false);
+  assert.deepEqual(commands.map((command) => decodeKvCommand(command).type), ["compact"]);
+});
