@@ -583,7 +583,7 @@ struct StateHash {
 
   tablesVersion @2 :UInt32;
   # The version of the algorithm for the hash `tables`, starting at 1. Hashes with different
-  # versions are not compared.
+  # versions are not compared. 0 if the message has no hashes, and only reports `index`.
 
   machine @3 :UInt32;
   # The hash of the state machine's state, or 0 if the state machine provides no hash.
@@ -617,13 +617,12 @@ struct Stuck {
   # since failed or left. 0 for none.
 
   recordedHash @3 :UInt64;
-  # If the sender's replay differs from its first run: the write hash that it had after the entry in
-  # that run, plus 1. Otherwise 0.
+  # If the sender has the wrong write hash at the entry: the expected hash, plus 1. Otherwise 0.
 }
 
 struct LeaderRecord {
-  # The write hashes that the sender had while it was the leader. The two voting servers of a typed
-  # state machine send this after a reconnect, and in response to StateHash and Stuck.
+  # The write hashes that the sender had while it was the leader. Release 0.11.0 sends this message,
+  # and later releases ignore it.
 
   origin @0 :UInt32;
   # See StateHash.origin.

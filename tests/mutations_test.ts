@@ -37,7 +37,7 @@ describe("the catalogue of source mutations", () => {
         releases: none,
         files: none,
         replay: none,
-        pairs: none,
+        hashEntries: none,
         deployments: none,
         hastyDeployments: none,
         sql: none,

@@ -14,7 +14,7 @@ export const BATCH_SIZES: Readonly<Record<Simulator, number>> = {
   releases: 3,
   files: 1,
   replay: 3,
-  pairs: 3,
+  hashEntries: 3,
   deployments: 5,
   hastyDeployments: 1,
   sql: 10,

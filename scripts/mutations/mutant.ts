@@ -70,7 +70,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     releases: () => kinds,
     files: () => [],
     replay: () => [],
-    pairs: () => [],
+    hashEntries: () => [],
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],

@@ -16,7 +16,7 @@ export type Simulator =
   | "releases"
   | "files"
   | "replay"
-  | "pairs"
+  | "hashEntries"
   | "deployments"
   | "hastyDeployments"
   | "disasters"

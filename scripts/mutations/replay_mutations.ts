@@ -1,5 +1,6 @@
 /**
- * Mutations of the check that a node replays its log with the result of its first run.
+ * Mutations of the checks that a typed state machine replays its log with the results of its first
+ * run.
  *
  * @module
  */
@@ -40,27 +41,68 @@ export const replayMutations: readonly Mutation[] = [
     simulator: "replay",
   },
   {
-    name: "logged_range_unchecked",
-    fault: "A server of a pair does not compare its state with the write hashes in the log.",
-    file: "src/core/driver/checks/replica_checks.ts",
-    find: "this.#leaderRecords.compareLogged(entry);",
-    replace: "",
-    simulator: "pairs",
+    name: "commands_pass_unhashed_ones",
+    fault:
+      "The leader appends a hash entry and more commands before it has applied the earlier ones.",
+    file: "src/core/driver/checks/hash_entries.ts",
+    find: "return this.isEnabled && this.#parts.proposals.inLogCount > 0;",
+    replace: "return false;",
+    simulator: "hashEntries",
   },
   {
-    name: "range_logged_only_at_stop",
-    fault: "The leader of a pair logs its write hashes only before a stop or a transfer.",
-    file: "src/core/driver/checks/replica_checks.ts",
-    find: "this.#loggedRanges?.schedule();",
-    replace: "",
-    simulator: "pairs",
+    name: "hash_entry_not_compared",
+    fault: "A node does not compare its state with a hash entry.",
+    file: "src/core/driver/apply/apply_loop.ts",
+    find: "if (hash === gate.writeHash) return",
+    replace: "if (hash >= 0) return",
+    simulator: "hashEntries",
   },
   {
-    name: "range_misses_last_writes",
-    fault: "The leader of a pair logs no write hash for the commands that end during its stop.",
+    name: "result_precedes_hash_entry",
+    fault: "The result of a typed command does not wait for a hash entry.",
+    file: "src/core/driver/apply/apply_loop.ts",
+    find: "if (!hashEntries || hashEntries.isCovered) {",
+    replace: "if (true) {",
+    simulator: "hashEntries",
+  },
+  {
+    name: "read_precedes_hash_entry",
+    fault: "The result of a typed query does not wait for a hash entry.",
     file: "src/core/driver/driver_loop.ts",
-    find: "void this.checks.beforeLeadershipEnds();",
+    find: "query = { ...query, heldBy: hashEntries };",
     replace: "",
-    simulator: "pairs",
+    simulator: "hashEntries",
+  },
+  {
+    name: "effect_precedes_hash_entry",
+    fault: "An effect starts before a hash entry covers its request.",
+    file: "src/stores/typed/leader/effect_runner.ts",
+    find: "const covered = this.#host.whenCovered?.();",
+    replace: "const covered = null;",
+    simulator: "hashEntries",
+  },
+  {
+    name: "held_response_never_ends",
+    fault: "A node without a leader holds its responses for ever.",
+    file: "src/core/driver/checks/hash_entries.ts",
+    find: "if (consensus.isLeader && !consensus.isOutOfSpace) return this.#armTimer();",
+    replace: "return;",
+    simulator: "hashEntries",
+  },
+  {
+    name: "snapshot_of_uncovered_state",
+    fault: "A node takes a snapshot of a state that no hash entry covers.",
+    file: "src/core/driver/driver_loop.ts",
+    find: "if (this.hashEntries === null || this.hashEntries.isCovered) return false;",
+    replace: "return false;",
+    simulator: "hashEntries",
+  },
+  {
+    name: "uncovered_state_outvotes",
+    fault: "Nodes compare the hashes of states that no hash entry covers.",
+    file: "src/core/driver/checks/state_comparison.ts",
+    find: "this.#isHashPostponed = this.#isUncovered;",
+    replace: "",
+    simulator: "hashEntries",
   },
 ];

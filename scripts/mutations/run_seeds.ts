@@ -4,7 +4,7 @@
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts files|replay|deployments|hastyDeployments|disasters|health|sql FIRST COUNT
- *     bun run_seeds.ts billing|priorities|pairs FIRST COUNT
+ *     bun run_seeds.ts billing|priorities|hashEntries FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -55,7 +55,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
       for (const trial of Object.values(FILE_TRIALS)) await trial(seed);
     }),
   replay: async () => (await import("../../tests/stores/typed/replay_run.ts")).runReplay,
-  pairs: async () => (await import("../../tests/stores/typed/pair_run.ts")).runPair,
+  hashEntries: async () =>
+    (await import("../../tests/stores/typed/hash_entry_run.ts")).runHashEntries,
   deployments: () => deployments(false),
   hastyDeployments: () => deployments(true),
   disasters: async () => {

@@ -22,6 +22,7 @@ const testsOfRepository =
   /^tests\/(?:scripts\/|disk_space\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
 
 export const CONTRACT_TESTS: readonly string[] = [
+  "tests/stores/typed/write_hash_test.ts",
   "tests/toolchain_test.ts",
   "tests/base/runtime/real_runtime_test.ts",
 ];

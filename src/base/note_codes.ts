@@ -97,8 +97,8 @@ export const NOTE_CODES = [
   "migration_failed",
   /** A snapshot lacked a top-level field of the initial state, and no migration has run since. */
   "field_missing",
-  /** In a pair of typed servers, a snapshot has replaced the different state of a former leader. */
-  "state_replaced",
+  /** The leader rejects commands, because most voters cannot reproduce its typed state. */
+  "majority_stuck",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
   /** The leader cannot start a SQLite process for reads. */
@@ -129,7 +129,6 @@ export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "insecure_left_over",
   "leader_preferred",
   "memory_low",
-  "state_replaced",
   "tls_optional",
   "work_unresolved",
 ];

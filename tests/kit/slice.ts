@@ -136,6 +136,9 @@ export const PRIORITY_SEEDS: Runs = { whole: 18, round: 6, slice: 1 };
 /** Clusters that restart with unchanged and with edited code. */
 export const REPLAY_SEEDS: Runs = { whole: 150, round: 10, slice: 2 };
 
+/** Clusters under load whose nodes run edited and nondeterministic handlers. */
+export const HASH_ENTRY_SEEDS: Runs = { whole: 400, round: 10, slice: 1 };
+
 /** Deployments of edited code on two servers and a witness. */
 export const PAIR_SEEDS: Runs = { whole: 30, round: 3, slice: 1 };
 

@@ -22,7 +22,7 @@ const RUNS: Record<Simulator, counts.Runs> = {
   releases: counts.RELEASE_SEEDS,
   files: counts.FILE_TRIAL_SEEDS,
   replay: counts.REPLAY_SEEDS,
-  pairs: counts.PAIR_SEEDS,
+  hashEntries: counts.HASH_ENTRY_SEEDS,
   deployments: counts.DEPLOYMENT_SEEDS,
   hastyDeployments: counts.HASTY_SEEDS,
   sql: counts.SQL_SEEDS,

@@ -22,6 +22,7 @@ const CRITICAL: readonly FindingCode[] = [
   "clients_blocked",
   "state_divergence",
   "stuck",
+  "majority_stuck",
   "one_copy",
   "disk_full",
   "disk_stalled",

@@ -56,7 +56,9 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   return {
     status: isOutage ? "no_quorum" : isDegraded ? "degraded" : "healthy",
     canWrite: blockers.length === 0 &&
-      !findings.some(({ code }) => code === "store_full" || code === "sql_unavailable"),
+      !findings.some(({ code }) =>
+        code === "store_full" || code === "sql_unavailable" || code === "majority_stuck"
+      ),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
     findings: findings.map((found) => withClusterFlags(found, { tlsFlags, runsSql })),
   };

@@ -114,8 +114,8 @@ export const nodeSettings = configurable({
   }),
   acceptReplay: optional(integer({
     placeholder: "INDEX",
-    summary: "Accept that a typed state machine replays its log with another result than before " +
-      "the restart. Give the index that the stuck node reports. This also pauses effects",
+    summary: "Accept that a typed state machine replays its log with another result than in " +
+      "the first run. Give the index that the stuck node reports. This also pauses effects",
     min: 1,
   })),
   snapshotEvery: integer({

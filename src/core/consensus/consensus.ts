@@ -404,6 +404,9 @@ export class Consensus {
       case "stateAgrees":
         state.health.stateDiverged = false;
         return;
+      case "statesCompared":
+        state.capabilities = { ...state.capabilities, awaitsEqualStates: !input.areEqual };
+        return maybeUpgrade(state);
       case "versionTried": {
         const { version, hasPassed } = input;
         state.capabilities = { ...state.capabilities, trial: { version, hasPassed } };

@@ -23,7 +23,7 @@ export interface DriverView {
   readonly isLeader: boolean;
   readonly term: Term;
   readonly commitIndex: Index;
-  /** Compaction up to this index removes no entries that a healthy follower or a typed pair needs. */
+  /** Compaction up to this index removes no entries that a healthy follower needs. */
   readonly compactableIndex: Index;
   /** Both are 0 if the state machine is still empty. */
   readonly appliedIndex: Index;
@@ -34,6 +34,12 @@ export interface DriverView {
   /** Time since the state was last known to include all committed entries, or `Infinity`. */
   readonly stateAgeMs: number;
   readonly logTimeMs: LogTimeMs;
+}
+
+/** A response that waits for a hash entry (checks/hash_entries.ts). */
+export interface HeldResponse {
+  send(): void;
+  fail(): void;
 }
 
 /** The position of the state machine in the log. */

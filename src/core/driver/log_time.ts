@@ -134,10 +134,6 @@ export class TickTimer {
     if (deadlineMs !== null && deadlineMs <= logTimeMs) this.#lastTickMs = -Infinity;
   }
 
-  reopen(): void {
-    this.#closed = false;
-  }
-
   close(): void {
     this.#closed = true;
     if (this.#timerHandle !== null) this.#options.clock.clearTimer(this.#timerHandle);

@@ -58,6 +58,8 @@ export interface RaftObserver {
   applying(header: EntryHeader, payload: Uint8Array): void;
   /** Called after a persistent state machine got new files. It continues after `index`. */
   rebuilt?(index: Index): void;
+  /** Called when a response starts to wait for a hash entry. The callback reports its end. */
+  holding?(): () => void;
   roleChanged(state: SoftState): void;
   alarmed?(alarm: WireAlarm, kind: AlarmKind): void;
   /** Called when the node sends a message. Log entries are not included in `message`. */

@@ -63,7 +63,6 @@ const RECORDED_EVENTS = new Set([
   "snapshot_installed",
   "spare_promoted",
   "state_damaged",
-  "state_replaced",
   "voter_replaced",
   "voters_wait",
   "witness_at_rest",
@@ -78,7 +77,7 @@ const RECORDED_EVENTS = new Set([
 /**
  * Events that are printed to the console once, even if the application has configured no logger.
  */
-const URGENT_EVENTS = ["alarm", "other_code", "state_replaced"];
+const URGENT_EVENTS = ["alarm", "other_code"];
 
 export class Journal implements Logger {
   /** Called synchronously for each event. */

@@ -97,20 +97,7 @@ const peerMessage: fc.Arbitrary<PeerPayload | Keepalive> = fc.oneof(
     deviatesSince: integer,
     origin: fc.integer({ min: 1, max: 0xffffffff }),
   }),
-  tagged("leaderRecord", {
-    term: integer,
-    origin: fc.nat(),
-    ranges: fc.array(
-      fc.tuple(integer, integer, fc.nat(), fc.nat()).map(
-        ([firstIndex, lastIndex, firstHash, lastHash]) => ({
-          firstIndex,
-          lastIndex,
-          firstHash,
-          lastHash,
-        }),
-      ),
-    ),
-  }),
+  tagged("leaderRecord", { term: integer }),
   tagged("wallClock", { term: integer, wallMs: integer, isResponse: fc.boolean() }),
   tagged("installSnapshotResponse", {
     term: integer,

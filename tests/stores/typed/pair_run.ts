@@ -28,7 +28,6 @@ export async function runLoneEdit(
   const store = () => client.store({ timeoutMs: 2_000 }).then(() => acknowledged += 1);
   await world.settle(store());
   if (ending === "crash") {
-    await world.pass(500);
     world.host(1).crash(prng.pick(["kill", "power_loss"]));
   } else {
     const writers = Array.from({ length: ending === "stop" ? 0 : WRITERS }, async () => {
@@ -99,9 +98,4 @@ export async function runHarmlessEdits(seed: number): Promise<void> {
     await world.exec("wait healthy -t 25s");
   }
   for (const id of [1, 2]) assert.deepEqual(await world.valuesAt(id), expected);
-}
-
-export async function runPair(seed: number): Promise<void> {
-  await runLoneEdit(seed, ENDINGS[seed % ENDINGS.length]!);
-  await runHarmlessEdits(seed);
 }

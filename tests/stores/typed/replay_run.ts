@@ -43,6 +43,8 @@ class ReplayRun {
       nodeCount: prng.pick([1, 3, 3, 5]),
       snapshotEvery: prng.pick([7, 40, 100_000]),
       trailingEntries: 2,
+      // Format 13 has the record of the write hash, and later formats have hash entries.
+      ...prng.chance(0.7) && { olderChance: 1, olderFormatMin: 13 },
       mustAgree: true,
       createMachine: () => shop(this.#isEdited)(),
       effects: {

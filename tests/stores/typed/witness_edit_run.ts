@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
-import { storeWithoutRange } from "../../core/driver/apply/outlived_leader.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
 import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
 
@@ -37,11 +36,8 @@ export async function runWitnessEdit(
   await world.command("count");
   if (deployment === "live") await world.deployAll(EDITED, [first]);
   const isAlone = deployment === "together" || deployment === "alone";
-  // Without a range in the log, a lone server has no record that could contradict its state.
-  const isUndetected = isAlone && prng.chance(0.5);
-  const acknowledged = Array.from({ length: isUndetected ? 1 : prng.range(1, 3) }, () => 1);
-  if (isUndetected) await storeWithoutRange(world, second);
-  else for (const _ of acknowledged) await world.command("store");
+  const acknowledged = Array.from({ length: prng.range(1, 3) }, () => 1);
+  for (const _ of acknowledged) await world.command("store");
 
   const assertNoOtherValues = async (): Promise<void> => {
     for (const id of [first, second]) {
@@ -51,9 +47,8 @@ export async function runWitnessEdit(
   };
   if (isAlone) crash(second);
   if (deployment !== "live") await world.deployAll(EDITED, [first]);
-  const acceptsCommands = !isAlone || isUndetected;
-  if (acceptsCommands && prng.chance(0.5)) await world.command("count");
-  if (!isUndetected) await assertNoOtherValues();
+  if (!isAlone && prng.chance(0.5)) await world.command("count");
+  await assertNoOtherValues();
   if (deployment !== "rollback" && deployment !== "alone") {
     for (const id of [second, prng.pick([1, 2, 3])]) {
       crash(id);

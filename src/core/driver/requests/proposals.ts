@@ -83,6 +83,11 @@ export class Proposals {
     return this.waitingCount + this.#inLogCount;
   }
 
+  /** True from `startBatch` until that batch is appended or rejected. */
+  get hasPendingBatch(): boolean {
+    return this.#pendingBatch !== null;
+  }
+
   get isEmpty(): boolean {
     return this.waitingCount === 0 && this.#pendingBatch === null &&
       this.#batchesInLog.length === 0;

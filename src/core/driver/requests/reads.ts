@@ -31,7 +31,7 @@ import type { LongWork } from "../../state_machine/long_work.ts";
 import type { Index } from "../../../base/types.ts";
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { DriverView, Inbox } from "../inbox.ts";
+import type { DriverView, HeldResponse, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 import type { HandlerLimit } from "../../state_machine/handler_limit.ts";
@@ -44,6 +44,8 @@ export interface Query {
   readonly correlationId: number;
   /** The arrival time on the monotonic clock. */
   readonly arrivedAtMs: number;
+  /** Set if the result must wait until a hash entry covers the state from which it came. */
+  readonly heldBy?: { readonly isCovered: boolean; hold(response: HeldResponse): void };
 }
 
 export const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
@@ -454,7 +456,13 @@ export class Reads {
   #respond({ query, ageMs, index }: Omit<MultiStepQuery, "work">, result: Uint8Array): void {
     this.#sliceUsedBytes += result.length;
     const servedBy = this.#options.consensus.nodeId;
-    query.sink.queryAnswered(query.correlationId, { servedBy, index, ageMs, result });
+    const outcome = { servedBy, index, ageMs, result };
+    const { sink, correlationId, heldBy } = query;
+    if (heldBy === undefined || heldBy.isCovered) return sink.queryAnswered(correlationId, outcome);
+    heldBy.hold({
+      send: () => sink.queryAnswered(correlationId, outcome),
+      fail: () => rejectWithNoQuorum([query], "the cluster has not confirmed this node's state"),
+    });
   }
 
   /** No entries are applied until the multi-step query completes. */

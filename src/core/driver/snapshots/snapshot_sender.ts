@@ -32,7 +32,7 @@ import type {
   SnapshotStore,
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
-import type { Index, NodeId } from "../../../base/types.ts";
+import type { NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { SnapshotFaults } from "./snapshot_faults.ts";
@@ -80,7 +80,6 @@ export class SnapshotSender {
   readonly #driver: Inbox & DriverView;
   readonly #faults: Faults;
   readonly #transfers = new Map<NodeId, SnapshotTransfer>();
-  readonly #sentIndexes = new Map<NodeId, Index>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #backoffTimers = new Set<TimerHandle>();
 
@@ -88,11 +87,6 @@ export class SnapshotSender {
     this.#options = options;
     this.#driver = driver;
     this.#faults = faults;
-  }
-
-  /** Returns the index of the last snapshot that was sent whole, or 0. Its response may be lost. */
-  lastSentIndex(to: NodeId): Index {
-    return this.#sentIndexes.get(to) ?? 0;
   }
 
   /** If `mustWait` is true, the attempt ends at once. The core retries at the next heartbeat. */
@@ -280,7 +274,6 @@ export class SnapshotSender {
       data,
     }, []);
     transport.flush();
-    if (offset + data.length === totalBytes) this.#sentIndexes.set(to, meta.lastIncludedIndex);
     return true;
   }
 
@@ -324,7 +317,6 @@ export class SnapshotSender {
   #onSnapshotRejected(transfer: SnapshotTransfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
-    this.#sentIndexes.delete(transfer.to);
     transfer.effect = null;
     this.#endAttempt(transfer);
     if (!transfer.isRefused) {

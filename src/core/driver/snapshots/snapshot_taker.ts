@@ -14,6 +14,9 @@
  * versions of the changed pages, and be outdated at once. A request, a lack of disk space, or twice
  * the usual log beside that change still starts a snapshot.
  *
+ * A typed state machine starts a snapshot only if a hash entry covers its state. A snapshot of a
+ * wrong replay would replace the log entries, and make that state permanent.
+ *
  * If disk space is low, disk_space.ts starts snapshots early.
  *
  * A failed snapshot, for example because of a full disk or an exception in the state machine, is
@@ -22,7 +25,12 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { InvalidRequestError, ShutdownError, StorageError } from "../../../base/errors.ts";
+import {
+  InvalidRequestError,
+  NoQuorumError,
+  ShutdownError,
+  StorageError,
+} from "../../../base/errors.ts";
 import {
   SNAPSHOT_BYTES_APART_MIN,
   SNAPSHOT_BYTES_DEFAULT,
@@ -47,7 +55,7 @@ import type { Configuration, Index, Member } from "../../../base/types.ts";
 import { memberOf } from "../../consensus/quorum.ts";
 import type { LogGrowth } from "../persistent/state_mark.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
+import type { AppliedPosition, DriverView, HeldResponse, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { HIDDEN_LIMIT, type SpaceProbe } from "../space/space_probe.ts";
@@ -94,6 +102,9 @@ type TakerDriver = Inbox & DriverView & {
     track(chunks: StateChunks, running: RunningSnapshot): StateChunks;
     withSpaceForSnapshot(take: () => Promise<StoredSnapshot>): Promise<StoredSnapshot>;
   };
+  readonly hashEntries?: { hold(response: HeldResponse): void } | null;
+  /** True if the state must not be saved before the next hash entry. */
+  readonly snapshotAwaitsHash?: boolean;
   recheckSnapshot(): void;
 };
 
@@ -138,6 +149,8 @@ export class SnapshotTaker {
   #lastSnapshotCostMs = 0;
   #isTaking = false;
   #isStopped = false;
+  /** True if `beginEarly` was called while the state was not covered. */
+  #isEarlyStartDue = false;
   #withholdsLogStart = false;
   /** Set after the node has become stuck. */
   #stuckError: Error | null = null;
@@ -217,6 +230,8 @@ export class SnapshotTaker {
     }
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
+    if (this.#driver.snapshotAwaitsHash) return;
+    if (this.#isEarlyStartDue) return this.#beginSnapshot();
     const isPostponed = awaitsReplay &&
       position.index - this.#lastBaseline.index < DIVERGED_INTERVALS_MAX * this.#everyEntries;
     if (!isPostponed && this.#isDue(position)) {
@@ -257,7 +272,9 @@ export class SnapshotTaker {
   /** Starts a snapshot that is not due yet, if one can start now. */
   beginEarly(): void {
     const isDelayed = this.#options.clock.nowMs() < this.#notBeforeMs && !this.hasShrunk;
-    if (this.#canBegin && !isDelayed) this.#beginSnapshot();
+    if (!this.#canBegin || isDelayed) return;
+    if (this.#driver.snapshotAwaitsHash) this.#isEarlyStartDue = true;
+    else this.#beginSnapshot();
   }
 
   /** Ends the delay after a failure. */
@@ -305,8 +322,8 @@ export class SnapshotTaker {
   }
 
   /**
-   * Makes a follower with an empty log start from a snapshot of a typed state machine. It has no
-   * record with which to check a replay, so two such servers with edited code could outvote this one.
+   * Makes a follower with an empty log start from a snapshot of a typed state machine. Its code may
+   * differ from the code that first ran the earlier commands.
    */
   withholdLogStart(): void {
     if (this.#withholdsLogStart || this.#options.gate.store.stamping === null) return;
@@ -383,10 +400,6 @@ export class SnapshotTaker {
   refuseRequests(error: Error): void {
     this.#stuckError = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
-  }
-
-  acceptRequests(): void {
-    this.#stuckError = null;
   }
 
   /** The newest snapshot, if any, must be at this position. */
@@ -468,6 +481,7 @@ export class SnapshotTaker {
   #beginSnapshot(): void {
     assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
+    this.#isEarlyStartDue = false;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
     const running = this.running = { bytes: this.nextBytes(), writtenBytes: 0 };
@@ -504,14 +518,26 @@ export class SnapshotTaker {
   #waitForNextSnapshot(): Promise<StoredSnapshot> {
     if (this.#stuckError !== null) return Promise.reject(this.#stuckError);
     return new Promise((resolve, reject) => {
-      this.#waiters.push({ resolve, reject });
+      const waiter = { resolve, reject };
+      this.#waiters.push(waiter);
       this.#beginForWaiters();
+      if (!this.#driver.snapshotAwaitsHash) return;
+      // Without a leader, no hash entry arrives. `applied` starts the snapshot if one does.
+      this.#driver.hashEntries?.hold({ send: () => {}, fail: () => this.#rejectUncovered(waiter) });
     });
+  }
+
+  #rejectUncovered(waiter: SnapshotWaiter): void {
+    if (!this.#waiters.includes(waiter)) return;
+    this.#waiters = this.#waiters.filter((other) => other !== waiter);
+    const reason = "the cluster has not confirmed this node's state";
+    waiter.reject(new NoQuorumError(`Cannot take a snapshot because ${reason}`));
   }
 
   #beginForWaiters(): void {
     // Otherwise a later call to `applied` or `onRestored` starts the snapshot.
-    if (this.#waiters.length > 0 && this.#canBegin) this.#beginSnapshot();
+    if (this.#waiters.length === 0 || this.#driver.snapshotAwaitsHash) return;
+    if (this.#canBegin) this.#beginSnapshot();
   }
 
   async #takeSnapshot(running: RunningSnapshot): Promise<StoredSnapshot> {

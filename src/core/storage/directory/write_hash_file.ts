@@ -16,7 +16,6 @@ import {
   type NodeId,
   type Term,
 } from "../../../base/types.ts";
-import type { LedRange } from "../../wire/messages/peer_codec.ts";
 import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { syncFile } from "../sync_file.ts";
 import type { DataDirectory } from "./data_directory.ts";
@@ -32,9 +31,7 @@ export interface WriteHashRecord {
   readonly term: Term;
   readonly logTimeMs: LogTimeMs;
   readonly hash: number;
-  /** From format 12: this node's last terms as the leader. */
-  readonly led?: readonly LedRange[];
-  /** From format 12: the leader from which the hash was taken. The term and log time are then 0. */
+  /** Only in records of older releases: the leader that had the hash. The term and time are then 0. */
   readonly leaderId?: NodeId;
 }
 

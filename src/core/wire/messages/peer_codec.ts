@@ -28,7 +28,6 @@ import {
   group,
   id,
   integer,
-  list,
   named,
   optional,
   struct,
@@ -90,25 +89,14 @@ export interface StuckMessage {
   readonly reason: string;
   /** A node that is known to have applied the entry, or 0. */
   readonly passedBy: number;
-  /** If a replay differs: the write hash of the first run at `index`, plus 1. */
+  /** If the write hash differs at `index`: the expected hash, plus 1. */
   readonly recordedHash: number | undefined;
 }
 
-/** The entries that a node applied as the leader of one term, with its write hash after each end. */
-export interface LedRange {
-  readonly firstIndex: Index;
-  readonly lastIndex: Index;
-  readonly firstHash: number;
-  readonly lastHash: number;
-}
-
-/** See driver/checks/leader_records.ts. */
+/** Release 0.11.0 sends this message. The receiver ignores it. */
 export interface LeaderRecordMessage {
   readonly type: "leaderRecord";
   readonly term: Term;
-  /** See `WriteHistory.origin`. */
-  readonly origin: number;
-  readonly ranges: readonly LedRange[];
 }
 
 /** The leader reports to the witness whether the cluster has access rules. */
@@ -302,10 +290,7 @@ const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessage
     passedBy: integer,
     recordedHash: trailing(integer),
   }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
-  leaderRecord: struct({
-    origin: uint32,
-    ranges: list({ firstIndex: integer, lastIndex: integer, firstHash: uint32, lastHash: uint32 }),
-  }),
+  leaderRecord: struct({}),
   rulesNotice: struct({ hasRules: bool }),
   wallClock: struct({ wallMs: integer, isResponse: bool }),
 }, { term: integer });

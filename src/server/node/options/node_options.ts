@@ -217,8 +217,8 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly pauseEffects?: boolean;
   /**
-   * Accepts that a typed state machine replays its log with another result than before the restart.
-   * The value is the log index that the stuck node reports. It accepts no difference at any other
+   * Accepts that a typed state machine replays its log with another result than in the first run.
+   * The value is the log index that the stuck node reports. It accepts no difference at a later
    * index. This option implies `pauseEffects`. Default: none.
    *
    * The new state can contradict results that clients have received, and finished effects can be

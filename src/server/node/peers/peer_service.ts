@@ -214,9 +214,10 @@ export class PeerService implements PortService, TransportHandler {
   /** This method and the following ones implement {@linkcode TransportHandler}. */
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#deps.driver();
-    if (frame.type === "stateHash" || frame.type === "stuck" || frame.type === "leaderRecord") {
+    if (frame.type === "stateHash" || frame.type === "stuck") {
       return driver?.checks.receive(from, frame);
     }
+    if (frame.type === "leaderRecord") return;
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);
     const message = verifiedMessage(frame);

@@ -45,6 +45,8 @@ export class NodeRules {
   #lastChangeEvent = -1;
   /** The configuration index that `#compareConfigurations` last checked. */
   #checkedConfigurationIndex: Index = -1;
+  /** The responses that wait for a hash entry, oldest first. */
+  readonly #holds = new Set<{ readonly sinceMs: number }>();
 
   constructor(options: NodeRulesOptions) {
     this.#options = options;
@@ -63,7 +65,21 @@ export class NodeRules {
     this.#persistenceRule = new PersistenceChecker(this.#options.nodeId);
   }
 
+  /** How long the oldest response has waited for a hash entry, or 0. */
+  get longestHoldMs(): number {
+    const [oldest] = this.#holds;
+    return oldest === undefined ? 0 : this.#options.nowMs() - oldest.sinceMs;
+  }
+
+  /** Returns the callback that ends the hold. */
+  holdBegins(): () => void {
+    const hold = { sinceMs: this.#options.nowMs() };
+    this.#holds.add(hold);
+    return () => void this.#holds.delete(hold);
+  }
+
   ended(): void {
+    this.#holds.clear();
     this.#setLeadingTerm(0);
   }
 

@@ -99,6 +99,10 @@ export class TappedObserver implements RaftObserver {
     this.#reportIfAlive(() => this.#nodeWatch.applying(header, payload));
   }
 
+  holding(): () => void {
+    return this.#taps.isProcessAlive() ? this.#rules.holdBegins() : () => {};
+  }
+
   rebuilt(index: Index): void {
     this.#reportIfAlive(() => this.#nodeWatch.rebuilt?.(index));
   }

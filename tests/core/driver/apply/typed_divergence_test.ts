@@ -1,12 +1,18 @@
 import assert from "node:assert/strict";
 import { randomFillSync } from "node:crypto";
 import { describe, it } from "node:test";
-import { STATE_HASHES_KEPT } from "../../../../src/base/limits.ts";
+import { STATE_HASH_INTERVAL_MS, STATE_HASHES_KEPT } from "../../../../src/base/limits.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { IDS, RECORD, TypedWorld } from "./typed_world.ts";
 
 // On Deno, `randomBytes` calls the global `crypto`, which is deterministic in a handler.
 const randomText = () => randomFillSync(new Uint8Array(8)).join();
+
+async function formWithoutHashEntries(world: TypedWorld): Promise<void> {
+  await world.form(3, `${TYPED} --hold-format`);
+  // The cluster began in a format without a write hash, which has a longer interval.
+  await world.pass(STATE_HASH_INTERVAL_MS);
+}
 
 /** Without its record, a node detects changed code only by comparing itself with the others. */
 async function deployWithoutRecord(
@@ -18,11 +24,11 @@ async function deployWithoutRecord(
   await world.deploy(id, definition);
 }
 
-describe("the state comparison of a typed state machine", () => {
+describe("the state comparison of a typed state machine below format 14", () => {
   it("stops a node whose state differs by one bit of a number, and names the command", async () => {
     const world = new TypedWorld();
     world.definitions.set(3, typedMachine(() => 1 + Number.EPSILON));
-    await world.form(3, TYPED);
+    await formWithoutHashEntries(world);
     await world.command("count");
     await world.assertDiverged();
     await world.command("store");
@@ -33,7 +39,7 @@ describe("the state comparison of a typed state machine", () => {
   it("keeps all nodes serving if a function from node:crypto makes them all differ", async () => {
     const world = new TypedWorld();
     for (const id of IDS) world.definitions.set(id, typedMachine(randomText));
-    await world.form(3, TYPED);
+    await formWithoutHashEntries(world);
     await world.command("store");
     await world.assertDiverged([]);
     assert.match((await world.divergences())[0]!.message, /\(commands: store\)/);
@@ -41,7 +47,7 @@ describe("the state comparison of a typed state machine", () => {
 
   it("detects a changed handler without new commands, and stops only the first node that runs it", async () => {
     const world = new TypedWorld();
-    await world.form(3, TYPED);
+    await formWithoutHashEntries(world);
     await world.command("store");
     for (let count = 0; count <= STATE_HASHES_KEPT; count += 1) await world.command("count");
     await world.deploy(3, typedMachine());
@@ -59,7 +65,7 @@ describe("the state comparison of a typed state machine", () => {
 
   it("detects a new state field without a version", async () => {
     const world = new TypedWorld();
-    await world.form(3, TYPED);
+    await formWithoutHashEntries(world);
     await world.command("count");
     await deployWithoutRecord(world, 3, typedMachine(undefined, { added: 0 }));
     await world.assertDiverged([3]);

@@ -1,28 +1,19 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { z } from "zod";
-import { defineStateMachine } from "../../../../mod.ts";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { decodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
-import { DEPLOYMENTS, runWitnessEdit } from "../../../stores/typed/witness_edit_run.ts";
-import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
-import { nodeAddress } from "../../../tools/cli/node_lines.ts";
-import { BEYOND_LOG, outliveLeader } from "../apply/outlived_leader.ts";
+import {
+  JOIN,
+  TYPED as ANY_FORMAT,
+  typedMachine,
+} from "../../../tools/cli/cluster/advice_world.ts";
 import { DETECTION_MS, IDS, RECORD, TypedWorld } from "../apply/typed_world.ts";
 
 const EDITED = typedMachine(() => 2);
 
-/** An edit after which the replay leaves an effect pending. */
-function requestingTwice(run: () => unknown): typeof EDITED {
-  return defineStateMachine({ values: [] as unknown[], count: 0 })
-    .command("store", ({ values }) => void values.push(1))
-    .command("count", (state) => ++state.count)
-    .effect("produce", z.null(), run)
-    .command("request", (_, { effects }) => effects.produce(null) && effects.produce(null))
-    .command("now", () => Date.now())
-    .query("values", ({ values }) => values);
-}
+/** The record of the write hash exists only below format 14. */
+const TYPED = `${ANY_FORMAT} --hold-format`;
 
 async function storedOnce(count = 3, flags = ""): Promise<TypedWorld> {
   const world = new TypedWorld();
@@ -65,33 +56,6 @@ describe("a typed state machine whose replay differs from its first run", () => 
     assert.deepEqual(await world.findings("state_divergence"), []);
     assert.deepEqual(await world.valuesAt(1), [1]);
   });
-
-  for (const lacking of [1, 3]) {
-    it(`stops node ${lacking} too, whose record is older than the edited command`, async () => {
-      const world = new TypedWorld();
-      await world.form(3, TYPED);
-      await world.command("count");
-      await world.exec(`transfer ${lacking % 3 + 1}`);
-      world.kill(lacking);
-      world.endpoints = IDS.map(nodeAddress);
-      await world.command("store");
-      await world.command("request");
-      let effectCount = 0;
-      await world.deployAll(requestingTwice(() => effectCount += 1));
-      assert.equal(effectCount, 0);
-      for (const id of IDS) assert.ok(await world.valuesAt(id) instanceof Error, `node ${id}`);
-      assert.ok(
-        await world.outcomeOf(world.typedClient().count({ timeoutMs: 2_000 })) instanceof Error,
-      );
-      // A node with the previous code serves, although the others are still stuck.
-      const first = lacking % 3 + 1;
-      await world.deployAll(typedMachine(), [first]);
-      assert.deepEqual(await world.valuesAt(first), [1]);
-      await world.deployAll(typedMachine(), IDS.filter((id) => id !== first));
-      await world.assertDiverged();
-      for (const id of IDS) assert.deepEqual(await world.valuesAt(id), [1]);
-    });
-  }
 
   it("does not stop a node without a record that runs the previous code", async () => {
     const world = await storedOnce();
@@ -150,10 +114,10 @@ describe("a typed state machine whose replay differs from its first run", () => 
     assert.deepEqual(world.host(1).disk.list("data/snapshots"), []);
   });
 
-  it("is accepted only at the reported index, and runs no effect with that setting", async () => {
+  it("is accepted only up to the reported index, and runs no effect with that setting", async () => {
     const world = await storedOnce(1);
     const index = Number(/--accept-replay (\d+)/.exec(await refusedStart(world))![1]);
-    await refusedStart(world, `--accept-replay ${index + 1}`);
+    await refusedStart(world, `--accept-replay 1`);
     let calls = 0;
     world.definitions.set(1, typedMachine(() => (calls += 1, 2)));
     world.up(1, `--id 1 ${TYPED} --accept-replay ${index}`);
@@ -209,8 +173,10 @@ describe("the record of the write hash checks nothing", () => {
     });
   }
 
-  it("before the format upgrade", async () => {
-    const world = await storedOnce(3, "--hold-format");
+  it("from format 14 on", async () => {
+    const world = new TypedWorld();
+    await world.form(3, ANY_FORMAT);
+    await world.command("store");
     assert.equal(world.host(1).disk.content(RECORD), null);
   });
 
@@ -271,6 +237,7 @@ describe("the record of the write hash checks nothing", () => {
     const world = new TypedWorld();
     for (const id of IDS) world.definitions.set(id, typedMachine(() => id));
     await world.form(3, TYPED);
+    await world.pass(STATE_HASH_INTERVAL_MS);
     // A busy node records its hash before it compares it with the others.
     const client = world.typedClient();
     for (let at = 0; at < 15; at += 1) {
@@ -289,6 +256,8 @@ describe("a diverged node of a typed state machine", () => {
     const world = new TypedWorld();
     world.definitions.set(3, EDITED);
     await world.form(3, `${TYPED} ${flags}`);
+    // The cluster began in a format without a write hash, which has a longer interval.
+    await world.pass(STATE_HASH_INTERVAL_MS);
     await world.command("count");
     await world.command("store");
     await world.assertDiverged([3]);
@@ -333,74 +302,5 @@ describe("a diverged node of a typed state machine", () => {
     await world.deploy(3, typedMachine());
     await world.assertDiverged([3]);
     assert.match((await world.divergences())[0]!.message, /raft recover rejoin/);
-  });
-});
-
-describe("two voting servers of a typed state machine", () => {
-  for (const deployment of DEPLOYMENTS) {
-    it(`keep acknowledged state in the deployment "${deployment}"`, () =>
-      runWitnessEdit(1, deployment));
-  }
-
-  it("halt the wrong server if the log has kept the entries for the correct one", async () => {
-    const world = new TypedWorld();
-    await outliveLeader(world, 20);
-    await world.deployAll(typedMachine(), [1]);
-    assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [2]);
-    assert.deepEqual(await world.findings("state_replaced"), []);
-    assert.deepEqual(await world.valuesAt(1), [1]);
-  });
-
-  it("keep serving after a snapshot has replaced the correct state, and report that", async () => {
-    const world = new TypedWorld();
-    await outliveLeader(world, BEYOND_LOG);
-    for (let starts = 0; starts < 2; starts += 1) {
-      await world.deployAll(typedMachine(), [1]);
-      for (const id of [1, 2]) assert.deepEqual(await world.valuesAt(id), [2]);
-      assert.deepEqual((await world.findings("state_replaced"))[0]!.nodes, [2]);
-      await world.exec("wait healthy -t 20s");
-    }
-    // The next difference halts a server as usual.
-    await world.exec("transfer 1");
-    await world.command("store");
-    assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [2]);
-  });
-
-  async function withEditedLeader(): Promise<TypedWorld> {
-    const world = new TypedWorld();
-    world.definitions.set(2, EDITED);
-    await world.form(2, TYPED);
-    await world.command("count");
-    await world.exec("transfer 2");
-    await world.command("store");
-    return world;
-  }
-
-  it("keep the results of an edited leader, and store its record", async () => {
-    const world = await withEditedLeader();
-    assert.deepEqual(await world.valuesAt(2), [2]);
-    assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [1]);
-    const recordOf = (id: number) => new TextDecoder().decode(world.host(id).disk.content(RECORD)!);
-    assert.match(recordOf(1), /"term":0,"logTimeMs":0,"hash":\d+,"leaderId":2}/);
-    assert.match(
-      recordOf(2),
-      /"led":\[{"firstIndex":\d+,"lastIndex":\d+,"firstHash":\d+,"lastHash"/,
-    );
-    await world.deploy(1, EDITED);
-    await world.exec("wait healthy -t 20s");
-  });
-
-  it("let the operator accept another state, one server at a time", async () => {
-    const world = await withEditedLeader();
-    await world.deployAll(typedMachine(), [1, 2]);
-    for (const id of [1, 2]) {
-      const { message } = (await world.findings("stuck")).find(({ nodes }) => nodes.includes(id))!;
-      world.up(id, `--id ${id} ${TYPED} ${/--accept-replay \d+/.exec(message)![0]}`);
-      await world.pass(4 * DETECTION_MS);
-      assert.deepEqual(await world.valuesAt(id), [1]);
-    }
-    for (const id of [1, 2]) world.up(id, `--id ${id} ${TYPED}`);
-    await world.command("count");
-    await world.exec("wait healthy -t 20s");
   });
 });

@@ -62,6 +62,7 @@ class HashGroup {
         },
         gate: {
           format: 1,
+          coverage: null,
           store: { writeHistory: null } as never,
           stateHash: () => ({
             tables: 5,

@@ -12,7 +12,7 @@ import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { loadedFiles } from "../../../../base/runtime/shared/modules/source_files.ts";
 import { ignoredAliasWarnings } from "../../../../base/runtime/shared/modules/path_aliases.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
+import { HashMismatchError } from "../../../../core/driver/apply/apply_loop.ts";
 import { createLogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { CommandContext } from "../../command.ts";
@@ -33,7 +33,7 @@ function withDevAdvice(error: unknown): unknown {
     const fix = ["restore that version in the code", RESET_FIX];
     return new CommandFailure((error as Error).message, { exit: ExitCode.badData, fix });
   }
-  if (!(error instanceof ReplayError)) return error;
+  if (!(error instanceof HashMismatchError)) return error;
   return new CommandFailure("the edited code changes the results of earlier commands", {
     exit: ExitCode.failed,
     why: ["the node did not stop cleanly, so it must replay the commands since its last snapshot"],

@@ -14,7 +14,7 @@ import {
   POSSIBLE_ALIAS,
   tsconfigOf,
 } from "../../../../base/runtime/shared/modules/path_aliases.ts";
-import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
+import { HashMismatchError } from "../../../../core/driver/apply/apply_loop.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
 import type { Code } from "../../../../base/types.ts";
@@ -140,7 +140,7 @@ const TYPED_FAILURE_FIX = "the entry stays in the log and is replayed at every s
  */
 export function explainMachineFailure(path: string, error: unknown, isTyped: boolean): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
-  if (error instanceof ReplayError) {
+  if (error instanceof HashMismatchError) {
     return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
       exit: ExitCode.failed,
       fix: [
