@@ -32,12 +32,21 @@ export const sqlMutations: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "sql_result_not_checked",
+    fault: "A result leaves the node without a check for a failed write-back.",
+    simulator: "sqlDisks",
+    file: "src/stores/sql/leader/scheduler.ts",
+    find: "this.#parts.machine.files.checkWriteBacks();",
+    replace: "void 0;",
+  },
+  {
     name: "sql_database_sync_error_ignored",
     fault: "SQLite keeps using the database file after its sync has failed.",
     simulator: "sqlDisks",
     file: "src/stores/sql/pages/file_syncs.ts",
-    find: "new SyncedFile(database, onDamage)",
-    replace: "new SyncedFile(database, () => queueMicrotask(() => this.database.failure = null))",
+    find: "new SyncedFile(database, owner)",
+    replace:
+      "new SyncedFile(database, { onFailure: () => queueMicrotask(() => this.database.failure = null) })",
   },
   {
     name: "sql_journal_sync_error_ignored",
@@ -45,8 +54,9 @@ export const sqlMutations: readonly Mutation[] = [
       "A save is repeated after the journal's sync has failed, and succeeds without its pages.",
     simulator: "sqlDisks",
     file: "src/stores/sql/pages/file_syncs.ts",
-    find: "new SyncedFile(journal, onDamage)",
-    replace: "new SyncedFile(journal, () => queueMicrotask(() => this.journal.failure = null))",
+    find: "new SyncedFile(journal, owner)",
+    replace:
+      "new SyncedFile(journal, { onFailure: () => queueMicrotask(() => this.journal.failure = null) })",
   },
   {
     name: "sql_leader_wal_sync_error_ignored",

@@ -35,6 +35,7 @@ export function fileWith(file: File, own: Partial<File>): File {
     reserve: (bytes) => file.reserve(bytes),
     forget: (start, bytes) => file.forget(start, bytes),
     isInPlace: async () => await file.isInPlace?.() ?? null,
+    watchWriteBacks: async () => await file.watchWriteBacks?.() ?? null,
     close: () => file.close(),
     ...own,
   };

@@ -656,7 +656,26 @@ export interface File {
    * treated as returning null.
    */
   isInPlace?(): Promise<boolean | null>;
+  /**
+   * Starts watching the file for failed write-backs. Resolves to null if the system reports them
+   * only to a sync. An absent method is treated as returning null.
+   *
+   * @ignore
+   */
+  watchWriteBacks?(): Promise<WriteBackWatch | null>;
   /** Closes the file. No other method may be called afterwards. */
+  close(): Promise<void>;
+}
+
+/**
+ * Detects that the system has failed to write a cached page of a file, whichever process has changed
+ * that page. It has its own descriptor, so it and a sync never take an error from each other.
+ *
+ * @ignore
+ */
+export interface WriteBackWatch {
+  /** Returns a failure since the previous call, or null. It neither writes nor waits for the disk. */
+  takeFailure(): Error | null;
   close(): Promise<void>;
 }
 

@@ -6,12 +6,14 @@ import { healthyDisk } from "../../../src/tools/simulator/world/simulated_disk.t
 import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
 
 const FILES = "data/machine_state/files";
+const SYNC_ONLY = { lacksWriteBackWatch: true };
 const SLOW_SYNC = { minMs: 4_000, typicalMs: 4_000, tailChance: 0, tailMs: 0 };
 
 /** Returns a single server whose database file has the list [1], and whose journal has [1, 2]. */
-async function started(): Promise<AdviceWorld> {
+async function started({ lacksWriteBackWatch = false } = {}): Promise<AdviceWorld> {
   const world = new AdviceWorld();
   await world.form(1, SQL);
+  world.host(1).disk.faults.lacksWriteBackWatch = lacksWriteBackWatch;
   await world.sql("INSERT 1");
   world.up(1);
   await world.sql("INSERT 2");
@@ -58,8 +60,17 @@ describe("a failed sync of the database file", () => {
     });
   }
 
-  it("raises the alarm if the leader has proposed a change before the sync ended", async () => {
+  it("is found before a write leaves the node, and then raises no alarm", async () => {
     const world = await started();
+    const seen = failNextSync(world, "database", "ENOSPC");
+    world.up(1);
+    await world.sql("INSERT 3");
+    assert.deepEqual(seen, { hasFailed: true, rebuilds: 1 });
+    assert.deepEqual([await listOf(world), await hasAlarm(world)], [[1, 2, 3], false]);
+  });
+
+  it("raises the alarm without a watch, if the leader has proposed a change before the sync ended", async () => {
+    const world = await started(SYNC_ONLY);
     const seen = failNextSync(world, "database", "ENOSPC");
     world.up(1);
     await world.sql("INSERT 3");
@@ -70,7 +81,7 @@ describe("a failed sync of the database file", () => {
   });
 
   it("keeps the alarm across a restart, although the full disk refuses its record", async () => {
-    const world = await started();
+    const world = await started(SYNC_ONLY);
     failNextSync(world, "database", "ENOSPC");
     world.up(1);
     await world.sql("INSERT 3");
@@ -108,6 +119,43 @@ describe("a failed sync of the database file", () => {
     assert.equal(seen.rebuilds, 1);
   });
 });
+
+for (const name of ["database-wal", "database-shm"]) {
+  describe(`a failed sync of ${name}`, () => {
+    for (const lacksWriteBackWatch of [true, false]) {
+      const outcome = lacksWriteBackWatch ? "the alarm without a watch" : "no alarm with a watch";
+      it(`raises ${outcome}, after a change since the last good sync`, async () => {
+        const world = await started({ lacksWriteBackWatch });
+        failNextSync(world, name, "EIO");
+        await world.pass(25_000);
+        assert.deepEqual([await hasAlarm(world), await listOf(world)], [lacksWriteBackWatch, [
+          1,
+          2,
+        ]]);
+      });
+    }
+
+    it("raises no alarm without a watch, if a good sync has followed the last change", async () => {
+      const world = await started(SYNC_ONLY);
+      await world.pass(25_000);
+      const seen = failNextSync(world, name, "EIO");
+      await listOf(world);
+      await world.pass(25_000);
+      assert.deepEqual([seen.hasFailed, await hasAlarm(world)], [true, false]);
+    });
+
+    it("raises the alarm without a watch, if the node stops before its periodic sync", async () => {
+      const world = await started(SYNC_ONLY);
+      const node = world.up(1);
+      await world.sql("INSERT 3");
+      world.host(1).disk.failWriteBack(`${FILES}/${name}`, "EIO");
+      node.host.signal("SIGTERM");
+      await world.outcome(node);
+      world.up(1);
+      assert.ok(await hasAlarm(world));
+    });
+  });
+}
 
 describe("a failed sync of the journal", () => {
   for (const code of ["EIO", "ENOSPC"]) {

@@ -4,7 +4,7 @@
  * @module
  */
 import process from "node:process";
-import type { Runtime } from "../runtime.ts";
+import type { Runtime, WriteBackWatch } from "../runtime.ts";
 import { systemMemory } from "../shared/process/system_memory.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts";
@@ -16,6 +16,11 @@ import {
   preallocateOnBun,
 } from "../shared/process/bun_system_calls.ts";
 
+/** Loads its module at the first use, because only the SQL store needs it. */
+async function watchWriteBacks(path: string): Promise<WriteBackWatch | null> {
+  return await (await import("./write_back_watch.ts")).watchWriteBacks(path);
+}
+
 export async function createBunRuntime(): Promise<Runtime> {
   return {
     name: "bun",
@@ -26,7 +31,9 @@ export async function createBunRuntime(): Promise<Runtime> {
       loadKernelLock: loadBunKernelLock,
       preallocate: preallocateOnBun,
       dropPages: dropPagesOnBun,
-      ...process.platform === "linux" ? { isOnlyDescriptor: isOnlyDescriptorOnLinux } : {},
+      ...process.platform === "linux"
+        ? { isOnlyDescriptor: isOnlyDescriptorOnLinux, watchWriteBacks }
+        : {},
       ...process.platform === "darwin" ? { sync: (await import("./full_sync.ts")).macosSync } : {},
     }),
     clock: new SystemClock(),

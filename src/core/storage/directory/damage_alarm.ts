@@ -15,6 +15,8 @@ import { replaceFile } from "./replace_file.ts";
 
 const UNSAVED_ALARM_MARK = "sql_alarm_unsaved";
 const UNKNOWN_TIME = "an unknown time";
+/** While the node serves SQL, the file gets the time of the last good check this often. */
+const SAVE_INTERVAL_MS = 3_600_000;
 
 const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
 
@@ -25,6 +27,9 @@ export class DamageAlarm {
   readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0, clearedInCluster: "" };
   lastWrite: Promise<void> = Promise.resolve();
   #hasMarker = false;
+  #hasWriteFailed = false;
+  /** On the monotonic clock. */
+  #savedAtMs = -Infinity;
 
   constructor(readonly directory: DataDirectory, readonly clock: Clock) {}
 
@@ -55,12 +60,28 @@ export class DamageAlarm {
   /** Returns the function to call if the check finds all pages intact. */
   beginCheck(): () => void {
     const [start, startMs] = [dateOf(this.clock), this.clock.nowMs()];
-    return () => void this.#save({ servedSince: this.servedUntilMs > startMs ? start : "" });
+    return () => {
+      const servedSince = this.servedUntilMs > startMs ? start : "";
+      // Checks are frequent, and an idle node should not write. After a crash, the older time in the
+      // file only makes the reported period longer.
+      const isSameState = (servedSince === "") === (this.record.servedSince === "");
+      const isRecent = servedSince === "" || startMs - this.#savedAtMs < SAVE_INTERVAL_MS;
+      if (isSameState && isRecent && !this.#hasWriteFailed) this.record.servedSince = servedSince;
+      else void this.#save({ servedSince });
+    };
   }
 
   onDamage(): void {
     const [from, to] = [this.record.from || this.record.servedSince, dateOf(this.clock)];
     if (this.record.servedSince !== "") void this.#save({ servedSince: "", from, to }, true);
+  }
+
+  /** Raises the alarm for the changes since a wall-clock time. No check of the files can clear them. */
+  onSuspectChanges(sinceMs: number): void {
+    const since = new Date(sinceMs).toISOString();
+    const { from } = this.record;
+    const keepsStart = from === UNKNOWN_TIME || (from !== "" && from < since);
+    void this.#save({ from: keepsStart ? from : since, to: dateOf(this.clock) }, true);
   }
 
   /** `id` is the low 32 bits of a node id. A replay of entry `index` does not clear a later alarm. */
@@ -76,6 +97,7 @@ export class DamageAlarm {
   /** Never rejects, so that a node with a full disk still serves. The next call writes again. */
   #save(changes: Partial<DamageAlarm["record"]>, raisesAlarm = false): Promise<void> {
     const bytes = new TextEncoder().encode(JSON.stringify(Object.assign(this.record, changes)));
+    this.#savedAtMs = this.clock.nowMs();
     const write = (): Promise<void> => this.#write(bytes, raisesAlarm);
     return this.lastWrite = this.lastWrite.then(write).catch(() => {});
   }
@@ -84,7 +106,9 @@ export class DamageAlarm {
     const { files, path } = this.directory;
     try {
       await replaceFile(files, path, { name: "sql_alarm", bytes });
+      this.#hasWriteFailed = false;
     } catch {
+      this.#hasWriteFailed = true;
       if (!raisesAlarm) return;
       this.#hasMarker = true;
       return await createMarkerFile(files, path, UNSAVED_ALARM_MARK);

@@ -12,6 +12,7 @@ import { errorMessage, RaftError, RefusedError } from "../../../base/errors.ts";
 import { SPACE_CHECK_BYTES } from "../../../base/limits.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
+import { WatchedFailureError } from "../pages/file_syncs.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
@@ -111,6 +112,13 @@ export class OpenDatabase {
     const { scheduler } = this;
     const message = `Cannot write the WAL of the SQL database: ${error.message}`;
     this.#parts.host.warn(message, "sql_wal_failed");
+    const { version } = this.#files.state;
+    const isRepeated = this.#files.walFailureVersion === version;
+    this.#files.walFailureVersion = version;
+    // The next request finds a watch's failure, however old it is. A new WAL will probably work, so
+    // short writes start again, but only once.
+    const isShortWrite = !this.#committer.needsWalSync;
+    if (error instanceof WatchedFailureError && isShortWrite && !isRepeated) return this.end();
     const failure = toStorageFailure(error);
     // A running write fails, because it would otherwise start again on the same disk.
     if (scheduler.lock.worker !== null) scheduler.abortTask(scheduler.lock.worker, failure);

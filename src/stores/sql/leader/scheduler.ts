@@ -442,6 +442,8 @@ export class Scheduler {
   #onReport(worker: Worker, task: Task, report: SqlReport, ranMs: number): void {
     const { job, mayWrite } = task;
     const { position } = report;
+    // A failure stops the scheduler, which then discards the report's results and commits.
+    if (report.arrivedWithPrevious !== true) this.#parts.machine.files.checkWriteBacks();
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     const isRebuilt = position.commits === 0 && position.frames > 0;
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();

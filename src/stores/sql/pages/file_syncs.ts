@@ -9,9 +9,14 @@
  *
  * A descriptor that is opened later can miss the error, so each file keeps one descriptor.
  *
+ * Where the system supports it, each file that SQLite reads also has a _watch_, which reports the
+ * same error without a sync. The store checks it before a result or a change leaves the node.
+ * Without a watch, a change can derive from lost pages until a sync has succeeded. The watches
+ * belong to the node's process, because closing one in SQLite's would release SQLite's locks.
+ *
  * @module
  */
-import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
+import type { File, FileSystem, WriteBackWatch } from "../../../base/runtime/runtime.ts";
 import { FailedSyncError } from "../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../core/storage/sync_file.ts";
 
@@ -22,14 +27,32 @@ const DATABASE_SYNC_BYTES = 4 * 1024 * 1024;
 
 type FailureListener = (error: FailedSyncError) => void;
 
-/** An open file that remembers its first failed sync. */
+/** A failed write-back that a watch has found before any sync. */
+export class WatchedFailureError extends FailedSyncError {}
+
+export interface SyncOwner {
+  /** Called once, before the failed sync rejects. It is not called for a file that is being closed. */
+  readonly onFailure: FailureListener;
+  /**
+   * Called before `onFailure` if the changes that were proposed since this wall-clock time can derive
+   * from lost pages.
+   */
+  readonly onSuspectChanges?: (sinceMs: number) => void;
+}
+
+/** An open file that remembers its first failed write-back. */
 export class SyncedFile {
   readonly file: File;
   /** After a failure, every sync rejects with this error. */
   failure: FailedSyncError | null = null;
   /** `write` starts a sync at this many unsynced bytes. */
   syncBytes = Infinity;
-  readonly #onFailure: FailureListener;
+  readonly #owner: SyncOwner;
+  #watch: WriteBackWatch | null = null;
+  /** The time of the first proposal since the start of the last successful sync, or null. */
+  #uncheckedSinceMs: number | null = null;
+  /** The value that `#uncheckedSinceMs` gets if the running sync succeeds. */
+  #nextUncheckedSinceMs: number | null = null;
   /** The bytes that `write` has written since the last request of a sync. */
   #unsyncedBytes = 0;
   /** Settles after the last requested sync. It never rejects. */
@@ -37,10 +60,31 @@ export class SyncedFile {
   #pendingCount = 0;
   #isClosing = false;
 
-  /** `onFailure` is called once, before the failed sync rejects. */
-  constructor(file: File, onFailure: FailureListener) {
+  constructor(file: File, owner: SyncOwner) {
     this.file = file;
-    this.#onFailure = onFailure;
+    this.#owner = owner;
+  }
+
+  async startWatch(): Promise<void> {
+    this.#watch = await this.file.watchWriteBacks?.() ?? null;
+  }
+
+  /** Treats a failure that the watch has seen like a failed sync. */
+  checkWatch(): void {
+    const error = this.#watch?.takeFailure() ?? null;
+    if (error !== null) this.#fail(new WatchedFailureError(this.file.path, error));
+  }
+
+  /** Records a proposal that can derive from this file. Call it right after `checkWatch`. */
+  noteProposal(wallMs: number): void {
+    if (this.#watch !== null) return;
+    this.#uncheckedSinceMs ??= wallMs;
+    this.#nextUncheckedSinceMs ??= wallMs;
+  }
+
+  /** Declares that the recorded proposals have used no unsynced page. */
+  forgetProposals(): void {
+    this.#uncheckedSinceMs = this.#nextUncheckedSinceMs = null;
   }
 
   get isSyncing(): boolean {
@@ -82,22 +126,35 @@ export class SyncedFile {
     if (this.#pendingCount === 0) this.sync().catch(() => {});
   }
 
-  /** Closes the file after the pending syncs. Their failures are not passed to `onFailure`. */
+  /** Closes the file after the pending syncs. */
   async close(): Promise<void> {
     this.#isClosing = true;
+    // This is the last chance to learn whether the latest changes have used lost pages.
+    if (this.#uncheckedSinceMs !== null) this.sync().catch(() => {});
     await this.#queue;
-    await this.file.close();
+    const watch = this.#watch;
+    this.#watch = null;
+    await Promise.all([this.file.close(), watch?.close()]);
   }
 
   async #syncNow(): Promise<void> {
     if (this.failure !== null) throw this.failure;
+    this.#nextUncheckedSinceMs = null;
     try {
       await syncFile(this.file);
     } catch (error) {
-      this.failure = new FailedSyncError(this.file.path, error);
-      if (!this.#isClosing) this.#onFailure(this.failure);
-      throw this.failure;
+      this.#fail(new FailedSyncError(this.file.path, error));
     }
+    // The watch may also have found a failure during the sync.
+    if (this.failure !== null) throw this.failure;
+    this.#uncheckedSinceMs = this.#nextUncheckedSinceMs;
+  }
+
+  #fail(failure: FailedSyncError): void {
+    if (this.failure !== null) return;
+    this.failure = failure;
+    if (this.#uncheckedSinceMs !== null) this.#owner.onSuspectChanges?.(this.#uncheckedSinceMs);
+    if (!this.#isClosing) this.#owner.onFailure(failure);
   }
 }
 
@@ -107,11 +164,13 @@ export class FileSyncs {
   /** The WAL and its index are null except between `openWal` and `closeWal`. */
   wal: SyncedFile | null = null;
   walIndex: SyncedFile | null = null;
+  readonly #owner: SyncOwner;
 
-  /** `onDamage` receives the first failed sync of each of the two files. */
-  constructor(database: File, journal: File, onDamage: FailureListener) {
-    this.database = new SyncedFile(database, onDamage);
-    this.journal = new SyncedFile(journal, onDamage);
+  /** `owner.onFailure` receives the first failure of each of the two files. */
+  constructor(database: File, journal: File, owner: SyncOwner) {
+    this.#owner = owner;
+    this.database = new SyncedFile(database, owner);
+    this.journal = new SyncedFile(journal, owner);
     this.database.syncBytes = DATABASE_SYNC_BYTES;
     this.journal.syncBytes = JOURNAL_SYNC_BYTES;
   }
@@ -127,10 +186,11 @@ export class FileSyncs {
     const open = async (suffix: string): Promise<SyncedFile> => {
       // Windows syncs only a file that is open for writing.
       const file = await files.open(this.database.file.path + suffix, "write", { mustExist: true });
-      return new SyncedFile(file, onFailure);
+      return new SyncedFile(file, { ...this.#owner, onFailure });
     };
     this.wal = await open("-wal");
     this.walIndex = await open("-shm");
+    for (const file of [this.wal, this.walIndex]) await file.startWatch();
   }
 
   async closeWal(): Promise<void> {

@@ -27,7 +27,7 @@ import {
 import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { BulkWrites } from "./bulk_writes.ts";
-import { FileSyncs } from "./file_syncs.ts";
+import { FileSyncs, type SyncedFile } from "./file_syncs.ts";
 import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
@@ -75,6 +75,8 @@ export class PageFiles {
   recordBytes = 0;
   /** True if the last save has failed for lack of space. */
   isTooFullToSave = false;
+  /** The version of the database at which the leader's WAL has last failed, or null. */
+  walFailureVersion: number | null = null;
   readonly #databaseFile: File;
   readonly #reader: PageReader;
   readonly #loader: PageLoader;
@@ -86,8 +88,6 @@ export class PageFiles {
   /** True if a failed save may have replaced the record, whose slots the journal does not know. */
   #mayHaveReplacedRecord = false;
   #flushingState: PageState | null = null;
-  /** True if the leader has proposed a change during the current flush. */
-  #hasProposedDuringFlush = false;
   #verifying: Promise<void> | null = null;
   #isSaving = false;
   #isClosed = false;
@@ -100,7 +100,10 @@ export class PageFiles {
   ) {
     this.context = context;
     this.#databaseFile = database;
-    this.syncs = new FileSyncs(database, journal.file, (error) => this.#reportFailedSync(error));
+    this.syncs = new FileSyncs(database, journal.file, {
+      onFailure: (error) => this.#reportFailedSync(error),
+      onSuspectChanges: (sinceMs) => this.context.damageAlarm?.onSuspectChanges(sinceMs),
+    });
     this.journal = new PageJournal(this.syncs.journal, journal.bytes, assertions);
     this.#reader = new PageReader(database, this.journal, this.verifyPageChecksum.bind(this));
     this.#loader = new PageLoader({
@@ -165,6 +168,7 @@ export class PageFiles {
   /** Loads the last save, and returns its mark. Returns null if there is none. */
   async load(): Promise<Uint8Array | null> {
     const { files, dataPath } = this.context;
+    await this.syncs.database.startWatch();
     await this.removeWal();
     // After a crash of the process, the record may be visible but not durable.
     await files.syncDirectory(dataPath);
@@ -334,7 +338,7 @@ export class PageFiles {
       throw error;
     } finally {
       this.#flushingState = null;
-      this.#hasProposedDuringFlush = false;
+      this.syncs.database.forgetProposals();
       this.flushLag.flushEnded(this.state.dirtyPages.size);
     }
     this.flushLag.flushed(state.version);
@@ -359,17 +363,29 @@ export class PageFiles {
     }
   }
 
+  /**
+   * Ends SQLite's use of the files if the system has lost a page that SQLite may have read. Call it
+   * after SQLite has produced a result, and before that result leaves the node.
+   */
+  checkWriteBacks(): void {
+    for (const file of this.#unsyncedFiles) file?.checkWatch();
+  }
+
   /** Records that the leader proposes a change, which SQLite may have derived from unsynced pages. */
   noteProposal(): void {
-    if (this.#flushingState !== null) this.#hasProposedDuringFlush = true;
+    const wallMs = this.context.clock.wallMs();
+    for (const file of this.#unsyncedFiles) file?.noteProposal(wallMs);
+  }
+
+  /** Only a flush writes the database file, and it ends with a sync. */
+  get #unsyncedFiles(): (SyncedFile | null)[] {
+    const { database, wal, walIndex } = this.syncs;
+    return [wal, walIndex, this.#flushingState === null ? null : database];
   }
 
   #reportFailedSync(error: FailedSyncError): void {
     if (this.#isClosed) return;
     this.onFailedSync();
-    const mayHaveUsedLostPages = error === this.syncs.database.failure &&
-      this.#hasProposedDuringFlush;
-    if (mayHaveUsedLostPages) this.context.damageAlarm?.onDamage();
     this.context.reportDamage(error);
   }
 

@@ -71,6 +71,8 @@ export function framesBetween(from: WalPosition, to: WalPosition): number {
 }
 
 export interface SqlReport {
+  /** True if the report already existed when the node received the previous one of its process. */
+  readonly arrivedWithPrevious?: boolean;
   /**
    * `blocked`: the pipeline is suspended before a write, or the checkpoint is incomplete. If the
    * stream is `detached`, the pipeline is handed over, and the body has its progress.

@@ -119,12 +119,13 @@ export function encodeReport(report: Outcome, position: WalPosition): Uint8Array
   return frame;
 }
 
-export function decodeReport(frame: Uint8Array): SqlReport {
+export function decodeReport(frame: Uint8Array, arrivedWithPrevious = false): SqlReport {
   const bodyEnd = frame.length - getUint32(frame, 36);
   const { session, storedSql, body } = readPayload(frame, bodyEnd);
   const [status, stream] = [STATUSES[frame[4]!]!, STATES[frame[5]!]!];
   const response = isFinal(status, stream) ? body : undefined;
   return {
+    arrivedWithPrevious,
     status,
     stream,
     suspectsDamage: frame[6] === 1,

@@ -54,14 +54,21 @@ export function startSqliteProcess(
   quotedStrings: QuotedStrings = "refuse",
   systemRoot: string | undefined = systemMemory() && "/",
 ): SqlProcess {
-  const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
+  let reportsInChunk = 0;
+  const reader = new FrameReader((frame) => {
+    reportsInChunk += 1;
+    listener.reported(decodeReport(frame, reportsInChunk > 1));
+  });
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
     args: [quotedStrings, ...extensions],
     watchdog,
     systemRoot,
-    onData: (chunk) => reader.push(chunk, false),
+    onData: (chunk) => {
+      reportsInChunk = 0;
+      reader.push(chunk, false);
+    },
     onExit: (reason) => listener.exited(reason),
   });
   return { ...child, send: (task) => child.write(encodeTask(task)) };

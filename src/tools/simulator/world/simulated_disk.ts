@@ -24,6 +24,7 @@ import {
   type FileSystem,
   LockedError,
   type LockHolder,
+  type WriteBackWatch,
 } from "../../../base/runtime/runtime.ts";
 import type { Prng } from "../prng.ts";
 import { ceilToTimeStep, drawLatencyMs, type Latency } from "./latency.ts";
@@ -35,11 +36,14 @@ import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 const PAGE_BYTES = 4096;
 /**
  * The pages of a failed write-back stay in the cache for this long, unless a sync reports the
- * failure. No program that syncs only periodically could detect an earlier eviction.
+ * failure or the file has a watch. No program that syncs only periodically could detect an earlier
+ * eviction.
  */
 const UNREPORTED_EVICTION_MS = 30_000;
 /** The possible delays between the report of a failed write-back and the eviction of its pages. */
 const REPORTED_EVICTION_MS = [10, 300, 5_000];
+/** The possible delays between a failed write-back of a watched file and the eviction. */
+const WATCHED_EVICTION_MS = [0, ...REPORTED_EVICTION_MS];
 
 export interface SimulatedDiskOptions {
   readonly scheduler: SimulatedScheduler;
@@ -73,6 +77,7 @@ export class SimulatedDisk {
   readonly #evictionPrng: Prng;
   /** Tracked only with `replacesOnlyClosedFiles` or `countsOpenFiles`. */
   readonly #openFiles = new Set<OpenFile>();
+  readonly #watches = new Set<OpenFile>();
   #namespace: SimulatedNamespace;
   readonly #locks = new Map<string, SimulatedProcess>();
   #callCount = 0;
@@ -152,7 +157,11 @@ export class SimulatedDisk {
     inode.failWriteBack();
     const error = new FileError(code, path, `Cannot sync "${path}": a write has failed (${code})`);
     inode.lastFailure = { error, isReported: false };
-    this.#scheduleEviction(inode, UNREPORTED_EVICTION_MS);
+    const isWatched = [...this.#watches].some((one) => one.inode === inode && one.owner.alive);
+    const delayMs = isWatched
+      ? this.#evictionPrng.pick(WATCHED_EVICTION_MS)
+      : UNREPORTED_EVICTION_MS;
+    this.#scheduleEviction(inode, delayMs);
   }
 
   /**
@@ -272,12 +281,28 @@ export class SimulatedDisk {
       forget: () => {},
       // Bypass `#scheduleRequest`, because tests rely on this check never failing and taking no time.
       isInPlace: async () => this.#namespace.refersTo(path, inode),
+      watchWriteBacks: async () => this.faults.lacksWriteBackWatch ? null : this.#watch(file),
       close: () =>
         request("close", () => {
           if (isOpen) inode.openCount -= 1;
           isOpen = false;
           this.#openFiles.delete(file);
         }),
+    };
+  }
+
+  #watch(file: OpenFile): WriteBackWatch {
+    const descriptor = { ...file };
+    this.#watches.add(descriptor);
+    return {
+      takeFailure: () => {
+        const failure = descriptor.inode.lastFailure;
+        if (failure === null || failure === descriptor.knownFailure) return null;
+        descriptor.knownFailure = failure;
+        failure.isReported = true;
+        return failure.error;
+      },
+      close: async () => void this.#watches.delete(descriptor),
     };
   }
 
@@ -571,6 +596,13 @@ export interface DiskFaults {
    * @ignore
    */
   readonly countsOpenFiles?: boolean;
+  /**
+   * If true, only a sync reports a failed write-back of a file that is opened later, as on Node and
+   * Deno. Default: false.
+   *
+   * @ignore
+   */
+  lacksWriteBackWatch?: boolean;
   /** If true, a rename fails while its target is open, as on Windows. Default: false. */
   readonly replacesOnlyClosedFiles?: boolean;
   /** A hook that decides the outcome of each call. Null lets every call proceed. */

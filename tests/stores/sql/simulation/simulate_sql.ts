@@ -149,6 +149,8 @@ export function sqlSubject(
       };
       killSome();
       const disk = new FailingDisk(node, context);
+      // Some runs have only syncs, as on Node, and the others detect a failure before each reply.
+      node.machine.disk.faults.lacksWriteBackWatch = context.world.prng.fork("watch").chance(0.5);
       if (quiet !== undefined) disk.failBefore(quiet.fromMs, quiet.failingFile);
       else if (!isPrompt) disk.failRandomly();
       standIn.losesWrite = (pageCount) => {

@@ -16,6 +16,7 @@ import {
   type FileLock,
   type FileSystem,
   type LockHolder,
+  type WriteBackWatch,
 } from "../../runtime.ts";
 import { readOwners } from "./directory_owners.ts";
 import { bytesForFiles, diskBytes } from "./disk_bytes.ts";
@@ -69,6 +70,7 @@ export interface SystemFileCalls {
   readonly isOnlyDescriptor?: GradualRemoval["isOnlyDescriptor"];
   /** Replaces fsync and fdatasync on a runtime whose own calls do not flush the drive's cache. */
   readonly sync?: SyncCall;
+  readonly watchWriteBacks?: (path: string) => Promise<WriteBackWatch | null>;
 }
 
 export class SystemFileSystem implements FileSystem {
@@ -380,6 +382,10 @@ export class SystemFile implements File {
     } catch (error) {
       return NOT_FOUND.includes(systemErrorCode(error)) ? false : null;
     }
+  }
+
+  async watchWriteBacks(): Promise<WriteBackWatch | null> {
+    return await this.#systemCalls.watchWriteBacks?.(this.path) ?? null;
   }
 
   async close(): Promise<void> {

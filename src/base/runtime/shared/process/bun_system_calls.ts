@@ -17,7 +17,7 @@ interface ForeignFunctions {
 }
 
 /** glibc, musl and the macOS system library. */
-const LIBRARIES = [
+export const LIBRARIES: readonly string[] = [
   "libc.so.6",
   "libc.musl-x86_64.so.1",
   "libc.musl-aarch64.so.1",

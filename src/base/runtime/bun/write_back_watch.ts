@@ -1,0 +1,99 @@
+/**
+ * Detects failed write-backs on Linux without a sync, which Node and Deno cannot do.
+ *
+ * `sync_file_range` with only `WAIT_BEFORE` waits for the running writes in a range, and then
+ * reports the last error of the whole file once to each descriptor. A range after the end of the
+ * file has no writes, so the call returns within a microsecond.
+ *
+ * @module
+ */
+import { close, open } from "node:fs";
+import { statfs } from "node:fs/promises";
+import process from "node:process";
+import { promisify } from "node:util";
+import { os } from "../lazy_builtins.ts";
+import type { WriteBackWatch } from "../runtime.ts";
+import { LIBRARIES } from "../shared/process/bun_system_calls.ts";
+import { fileError, withFileError } from "../shared/system_error.ts";
+
+const SYNC_FILE_RANGE_WAIT_BEFORE = 1;
+const AFTER_ANY_FILE = 2 ** 50;
+
+/**
+ * The `statfs` types of the file systems that record a failure with the open file's cached pages. On
+ * others, such as overlayfs, the call can succeed without checking anything.
+ */
+const FILE_SYSTEMS = { ext4: 0xef53, xfs: 0x58465342, btrfs: 0x9123683e };
+
+/** Returns 0, or the number of the error. */
+type CheckCall = (descriptor: number) => number;
+
+interface ForeignFunctions {
+  dlopen(library: string, symbols: object): {
+    readonly symbols: Record<"sync_file_range" | "__errno_location", (...args: number[]) => number>;
+  };
+  toArrayBuffer(pointer: number, offset: number, bytes: number): ArrayBuffer;
+}
+
+/** Undefined before the first use, and null if the system lacks the call. */
+let checkCall: CheckCall | null | undefined;
+
+/**
+ * True if the kernel with this `uname` release reports an error to every descriptor, even to one
+ * that was opened later. gVisor claims 4.4 or names itself, and syncs the file in this call.
+ */
+export function tracksErrorsPerDescriptor(release: string): boolean {
+  const [major = 0, minor = 0] = release.split(".").map((part) => parseInt(part, 10));
+  return !release.includes("gvisor") && (major > 4 || (major === 4 && minor >= 17));
+}
+
+function loadCheckCall(): CheckCall | null {
+  if (!tracksErrorsPerDescriptor(os.release())) return null;
+  const { dlopen, toArrayBuffer } = process.getBuiltinModule("bun:ffi") as ForeignFunctions;
+  for (const library of LIBRARIES) {
+    try {
+      const { symbols } = dlopen(library, {
+        "sync_file_range": { args: ["int", "i64", "i64", "u32"], returns: "int" },
+        "__errno_location": { args: [], returns: "ptr" },
+      });
+      // The view is created in advance, because other code could overwrite `errno`.
+      const errno = new Int32Array(toArrayBuffer(symbols.__errno_location(), 0, 4));
+      return (descriptor) => {
+        const flags = SYNC_FILE_RANGE_WAIT_BEFORE;
+        return symbols.sync_file_range(descriptor, AFTER_ANY_FILE, 1, flags) === 0
+          ? 0
+          : errno[0] || -1;
+      };
+    } catch {
+      // Try the next library.
+    }
+  }
+  return null;
+}
+
+/** Resolves to null if the kernel or the file system does not support the check. */
+export async function watchWriteBacks(path: string): Promise<WriteBackWatch | null> {
+  if (checkCall === undefined) checkCall = loadCheckCall();
+  const check = checkCall;
+  if (check === null) return null;
+  const found = await statfs(path).catch(() => null);
+  if (found === null || !Object.values(FILE_SYSTEMS).includes(found.type >>> 0)) return null;
+  const descriptor = await withFileError({ verb: "open", path }, () => promisify(open)(path, "r"));
+  const watch: WriteBackWatch = {
+    takeFailure() {
+      const errno = check(descriptor);
+      return errno === 0 ? null : writeBackError(path, errno);
+    },
+    close: () => withFileError({ verb: "close", path }, () => promisify(close)(descriptor)),
+  };
+  // A seccomp filter can forbid the call. After a real failure, the caller's own sync still fails.
+  if (check(descriptor) === 0) return watch;
+  await watch.close();
+  return null;
+}
+
+function writeBackError(path: string, errno: number): Error {
+  const [code = "EIO"] = Object.entries(os.constants.errno).find(([, one]) => one === errno) ?? [];
+  const error = Object.assign(new Error("a write-back has failed"), { code, syscall: "sync" });
+  return fileError({ verb: "write", path, error });
+}
