@@ -26,6 +26,8 @@ interface Write {
   readonly key: Uint8Array;
   readonly valueBytes: number;
   readonly lifetime?: KvLifetime | undefined;
+  /** True if the value is only known to have from 1 to `valueBytes` bytes. */
+  readonly mayBeShorter?: boolean;
 }
 
 interface Reservation {
@@ -75,7 +77,10 @@ export class KeyValueGrowth {
     const { key, valueBytes, lifetime } = write;
     const pendingValueBytes = this.#pendingKeys.get(toByteString(key))?.valueBytes;
     // A pending command may delete the key, so its slot is not certain.
-    const demands = table.demandsOfPut(key, valueBytes, { mayMove: hasPending, pendingValueBytes });
+    const pending = { mayMove: hasPending, pendingValueBytes };
+    // The shortest and the longest value of a counter can belong to two size classes.
+    const sizes = write.mayBeShorter ? [1, valueBytes] : [valueBytes];
+    const demands = sizes.flatMap((bytes) => table.demandsOfPut(key, bytes, pending));
     return lifetime === undefined ? demands : [...demands, { pool: HEAP, amount: EXPIRY_BYTES }];
   }
 
@@ -113,7 +118,7 @@ function writesOf(command: KvCommand | KvOperation): Write[] {
     case "put":
       return [{ ...command, valueBytes: command.value?.length ?? 0 }];
     case "increment":
-      return [{ key: command.key, valueBytes: COUNTER_BYTES }];
+      return [{ key: command.key, valueBytes: COUNTER_BYTES, mayBeShorter: true }];
     case "transaction":
       return [...command.then, ...command.else].flatMap(writesOf);
     default:

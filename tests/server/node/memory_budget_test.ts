@@ -15,7 +15,7 @@ import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts"
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
-import { IS_FULL_RUN, SEED } from "../../kit/slice.ts";
+import { SEED, sliceOf } from "../../kit/slice.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
@@ -78,44 +78,50 @@ function fullKeyLeader() {
   return leader;
 }
 
-/** Each seed uses only a few sizes and keys, so that its commands compete for the same memory. */
-function commandSource(prng: Prng): () => KvCommand {
-  const sizes = Array.from(
-    { length: 4 },
-    () => prng.range(0, prng.pick([100, 900, 9_000, 40_000])),
-  );
-  const keyCount = prng.pick([3, 300, 100_000]);
-  const padding = "k".repeat(prng.pick([0, 0, 700, 2_000]));
-  return () => {
-    const write = put(`${prng.range(0, keyCount)}${padding}`, prng.pick(sizes));
-    const { key, condition } = write;
-    return prng.pick<KvCommand>([
-      write,
-      write,
-      { ...write, lifetime: { type: "ttl", ttlMs: 60_000 } },
-      { type: "delete", key, condition },
-      { type: "increment", key, amount: 1 },
-      { type: "leaseGrant", ttlMs: 60_000 },
-    ]);
-  };
-}
+type CommandSource = (prng: Prng) => KvCommand;
+
+const newKey = (prng: Prng): string => `new/${prng.range(0, 1e9)}`;
+
+/** Each kind of load could outgrow the budget by itself. The stored key N has 40 × N bytes. */
+const LOADS: Record<string, CommandSource> = {
+  "small new keys": (prng) => put(newKey(prng), prng.range(0, 1_000)),
+  "new keys that fit free slots": (prng) => put(newKey(prng), prng.range(6_000, 8_000)),
+  "overwrites in place": (prng) => {
+    const number = prng.range(0, 199);
+    return put(`${number}`, 40 * number);
+  },
+  "writes and deletions of a few keys": (prng) => {
+    const write = put(`few/${prng.range(0, 2)}`, prng.range(6_000, 8_000));
+    return prng.chance(0.7)
+      ? write
+      : { type: "delete", key: write.key, condition: write.condition };
+  },
+  "counters": (prng) => {
+    const key = encode(newKey(prng).padEnd(prng.range(0, 6_000)));
+    return { type: "increment", key, amount: 1 };
+  },
+  "keys that expire": (prng) => {
+    return { ...put(newKey(prng), prng.range(0, 1_000)), lifetime: { type: "ttl", ttlMs: 60_000 } };
+  },
+};
+const mixedLoad: CommandSource = (prng) => prng.pick(Object.values(LOADS))(prng);
 
 describe("The keys of a leader at its memory limit", () => {
-  for (let seed = SEED; seed < SEED + (IS_FULL_RUN ? 8 : 1); seed += 1) {
-    it(`grow by at most the budget, with seed ${seed}`, () => {
-      const prng = new Prng(seed);
+  const loads = Object.entries({ ...LOADS, "a mixed load": mixedLoad });
+  for (const [name, next] of sliceOf(loads, { oneIn: 4 })) {
+    it(`grow by at most the budget under ${name}, with seed ${SEED}`, () => {
+      const prng = new Prng(SEED).fork(name);
       const { store, propose, applyPending } = fullKeyLeader();
-      // Deletions always pass, and can double the ring of the history. It has under 16,384 slots.
-      const bytesMax = store.bytes()! + SMALL_WRITES_BYTES_MAX + MIB / 4;
+      const bytesMax = store.bytes()! + SMALL_WRITES_BYTES_MAX;
       const outcomes = new Set<boolean>();
-      let next = commandSource(prng);
-      for (let step = 0; step < 8_000; step += 1) {
-        if (step % 500 === 0) next = commandSource(prng);
-        const command = next();
-        const isAdmitted = propose(encodeKvCommand(command));
-        assert.ok(isAdmitted || command.type !== "delete");
-        outcomes.add(isAdmitted);
-        if (!prng.chance(step < 4_000 ? 0.005 : 0.5)) continue;
+      // The commands of a batch are pending together.
+      for (const batchSize of [1_500, 1, 1, 30, 30, 300, 300, 1_000]) {
+        for (let count = 0; count < batchSize; count += 1) {
+          const command = next(prng);
+          const isAdmitted = propose(encodeKvCommand(command));
+          assert.ok(isAdmitted || command.type !== "delete");
+          outcomes.add(isAdmitted);
+        }
         applyPending();
         assert.ok(store.bytes()! <= bytesMax, `${store.bytes()! - bytesMax} bytes too many`);
       }
