@@ -46,6 +46,10 @@ export class HistoryDiscard {
     }, DELAY_MS);
   }
 
+  get isUnderWay(): boolean {
+    return this.#timer !== null || this.#pendingCount > 0;
+  }
+
   stop(): void {
     this.#isStopped = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);

@@ -4,7 +4,7 @@
  * A command's _growth_ is the new memory that it needs, after the commands that are still pending.
  * The leader admits a command if its growth is zero, if the gauge has room, or if it is small and
  * fits one fixed budget. If the gauge has no room, every server first frees deleted data and collects
- * garbage.
+ * garbage. A leader that stays short transfers leadership, or else discards the history of the keys.
  *
  * Like the quota, this is checked before the log. A command in the log is always applied.
  *
@@ -214,7 +214,12 @@ export class MemoryGate {
 
   /** Returns true if the shortage may end in a moment. */
   #makeRoom(): boolean {
-    return this.#deps.transferLeadership();
+    const { driver, transferLeadership } = this.#deps;
+    // A transfer comes first, because it keeps the history.
+    if (transferLeadership()) return true;
+    const discard = driver()?.historyDiscard;
+    discard?.request();
+    return discard?.isUnderWay === true || this.#reclaim() > 0;
   }
 
   #refuse(reading: MemoryReading, isCausedById: boolean): RefusedError | OverloadedError {
@@ -264,14 +269,18 @@ export class MemoryGate {
   /** Returns false during the collector's pause. */
   #collect(isUrgent: boolean): boolean {
     const { clock, collector, driver, memory, store } = this.#deps;
-    let hasMore = true;
-    const reclaim = (): void => {
-      const endMs = clock.nowMs() + RECLAIM_MS;
-      while (hasMore && clock.nowMs() < endMs) hasMore = store.reclaimSome();
-    };
-    if (!collector.collect(reclaim, isUrgent)) return false;
-    const index = hasMore ? -1 : driver()?.appliedIndex ?? 0;
+    if (!collector.collect(() => this.#reclaim(), isUrgent)) return false;
+    const index = store.reclaimSome() ? -1 : driver()?.appliedIndex ?? 0;
     this.#collected = { ownBytes: memory.ownBytes(), index, atMs: clock.nowMs() };
     return true;
+  }
+
+  /** Frees deleted data for a short time, and returns the number of steps. */
+  #reclaim(): number {
+    const { clock, store } = this.#deps;
+    const endMs = clock.nowMs() + RECLAIM_MS;
+    let stepCount = 0;
+    while (clock.nowMs() < endMs && store.reclaimSome()) stepCount += 1;
+    return stepCount;
   }
 }

@@ -198,8 +198,8 @@ export class EntryPages {
   /** Returns what `allocate` or `copy` needs for an entry of this size. */
   demandOf(purpose: "entry" | "copy", keyBytes: number, valueBytes: number): MemoryDemand {
     const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
+    if (size > SLOT_BYTES_MAX) return { pool: HEAP, amount: Math.ceil(size / 8) * 8 };
     const amount = (size + UNIT_BYTES - 1) & -UNIT_BYTES;
-    if (size > SLOT_BYTES_MAX) return { pool: HEAP, amount };
     if (purpose === "copy") return { pool: this.#copyPool, amount };
     return { pool: this.#slotPools[sizeClassOf(size)]!, amount: 1 };
   }

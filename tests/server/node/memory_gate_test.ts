@@ -85,7 +85,6 @@ describe("A leader near its memory limit", () => {
     assert.match(error.message, /64MiB/);
     assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
     for (const key of ["key/0", "key/1", "key/2", "key/3"]) await world.settle(store.delete(key));
-    await world.pass(3_000);
     assert.equal(await fill("new"), 4);
   });
 
