@@ -274,6 +274,14 @@ describe("RaftClient.propose if the command is not applied", () => {
     assert.ok(cluster.nowMs - startMs < 50);
   });
 
+  it("refuses a node of an unsupported release with a reason code, and sends it no command", async () => {
+    const { cluster, client } = await ScriptedCluster.withClient({}, 1);
+    cluster.node(1).helloReply = { protocol: 12, formatMax: 12 };
+    const error = await cluster.rejectionOf(client.propose(COMMAND), DeniedError);
+    assert.deepEqual([error.reasonCode, error.applied], ["release_unsupported", "no"]);
+    assert.deepEqual(cluster.received("propose"), []);
+  });
+
   it("skips an endpoint that belongs to another cluster, and retries an endpoint that is not ready until it is", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(2).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };

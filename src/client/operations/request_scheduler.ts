@@ -337,7 +337,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #failAsDenied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
     for (const operation of [...this.#operationsAwaitingNode]) {
-      operation.fail(new DeniedError(message, operation.errorOptions()));
+      const options = operation.errorOptions();
+      const refusal = options.cause.observations.find(({ failure }) => failure?.detail === reason);
+      const reasonCode = refusal?.failure?.reasonCode;
+      operation.fail(new DeniedError(message, { ...options, reasonCode }));
     }
   }
 

@@ -179,3 +179,9 @@ describe("replayIncident", () => {
     assert.deepEqual(counts, { differs: 0, breaks: 0, mended: 1 });
   });
 });
+
+it("replays a recording of release 0.11.0 in format 1 without a difference", async () => {
+  const path = new URL("../../testdata/incidents/0.11.0-held.incident", import.meta.url);
+  const { inputsCount, findings } = await replayIncident(new Uint8Array(readFileSync(path)));
+  assert.deepEqual([inputsCount, findings], [220, []]);
+});

@@ -48,6 +48,7 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
     "if the certificate should still be valid, a clock is wrong: run date -u here and on the node",
   ]],
   ["other_user", [OTHER_USER_FIX]],
+  ["release_unsupported", ["until the nodes are upgraded, use the binary of their release"]],
   ["wrong_cluster", [
     "correct or omit --cluster, or connect to a node of the intended cluster: -e HOST:PORT",
     "the name can also come from RAFT_CLUSTER or the configuration file: raft config show --explain",
