@@ -355,6 +355,7 @@ const SHOWN_ELSEWHERE: readonly FindingCode[] = [
   "all_stuck",
   "one_copy",
   "witness_filling",
+  "witness_full",
   "witness_disk",
   "drained",
   "other_cluster",

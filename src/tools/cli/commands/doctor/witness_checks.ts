@@ -25,7 +25,9 @@ export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Ch
     ...findings.flatMap(({ code, message, actions }) => {
       const fix = actions.map(actionText);
       if (code === "one_copy") return problem("one copy", { message, fix });
-      if (code === "witness_disk") return problem(NAME, { message, fix });
+      if (code === "witness_disk" || code === "witness_full") {
+        return problem(NAME, { message, fix });
+      }
       return code === "witness_filling" ? warning(NAME, message, fix) : [];
     }),
     ...checkColocation(view),
