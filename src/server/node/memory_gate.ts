@@ -115,11 +115,13 @@ export class MemoryGate {
     const { store, driver } = this.#deps;
     const pendingCount = driver()?.proposals.pendingCount ?? 0;
     this.#startBudget(pendingCount);
-    const growth = store.growthOf(command, { pendingCount, isCritical: latest.isInLastReserve });
+    const { reading, isInLastReserve: isCritical } = latest;
+    const freeBytes = reading.limitBytes - reading.usedBytes;
+    const growth = store.growthOf(command, { pendingCount, isCritical, freeBytes });
     if (growth !== null) {
       // Garbage alone must not cause a refusal, so the first one does not wait for the collector.
       if (this.#fullBytes === null && !this.#fits(growth, idBytes)) this.update({ isUrgent: true });
-      if (!this.#fits(growth, idBytes)) return this.#refuse(latest.reading, growth.bytes === 0);
+      if (!this.#fits(growth, idBytes)) return this.#refuse(reading, growth.bytes === 0);
       growth.reserve?.();
       this.#estimatedBytes += idBytes + (store.bytes() === null ? growth.bytes : 0);
     }

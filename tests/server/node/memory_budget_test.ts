@@ -158,8 +158,9 @@ describe("The typed state of a leader at its memory limit", () => {
   it("stops a short command inside the last reserve, but lets another one free memory", () => {
     const { use, propose } = leaderOf(notes.create());
     use(90);
-    const outcomes = Array.from({ length: 1_000 }, () => propose(add(400)));
-    assert.equal(outcomes.at(-1), false);
+    assert.equal(propose(add(1)), true);
+    use(95);
+    assert.equal(propose(add(1)), false);
     assert.equal(propose(encode('{"clear":null}')), true);
   });
 
