@@ -8,6 +8,8 @@ import { fileURLToPath } from "node:url";
 import { Raft, type RaftOptions, restoreBackup, type RestoreBackupOptions } from "raft";
 import { sqlStore } from "raft/sql";
 import { SqliteFile, SqliteLog } from "../../examples/sqlite_storage/storage.ts";
+import { sendCall } from "../../src/client/proposer.ts";
+import { encodeOperatorCall } from "../../src/core/wire/messages/operator_call.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { S3Mock } from "../server/backup/s3_mock.ts";
 import { skip } from "../stores/sql/sqlite/child_kit.ts";
@@ -57,6 +59,18 @@ async function withNode(
   }
 }
 
+/** Appends the record with which a manual restore pauses all effects to the agenda of a state. */
+function withRestorePause(state: string): string {
+  return state.replace(/(?=\]\},"shared":\[\]\}$)/, ",6,null,null,null,null");
+}
+
+function resumeEffects(raft: Raft): Promise<unknown> {
+  return raft.client[sendCall](
+    encodeOperatorCall({ action: "resume_work", requestId: "resume" }),
+    {},
+  );
+}
+
 function testRelease(release: string): void {
   const pathOf = (name: string) => `release-${release}/${name}`;
 
@@ -77,7 +91,8 @@ function testRelease(release: string): void {
       return withNode(pathOf(name), options, async (raft) => {
         await parcels.client(raft).receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
-        assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
+        const expected = name === "typed_backup" ? withRestorePause(state) : state;
+        assert.deepEqual([chunks.join(""), machine.stateHash!()], [expected, hash]);
       });
     });
   }
@@ -98,6 +113,7 @@ function testRelease(release: string): void {
         const withoutAgenda = (text: string) => text.split('{"state":{"agenda":')[0];
         assert.equal(withoutAgenda(chunks.join("")), withoutAgenda(state));
 
+        if (name === "typed_backup") await resumeEffects(raft);
         finishEffects();
         const all = new Map([...finished, ...Object.entries(effects)]);
         while ((await client.receipts()).size < all.size) {

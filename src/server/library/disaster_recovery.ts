@@ -40,6 +40,8 @@ export async function verifyBackups(options: VerifyBackupsOptions): Promise<Veri
  * the only member of a new cluster, which has the name of the old cluster. The other nodes join it
  * with empty directories. It includes the archived changes, unless you set `file` or `at`.
  *
+ * The effects of a typed state machine are paused in the new cluster, until `raft work resume`.
+ *
  * **Warning:** Stop all nodes of the old cluster before you start the restored node. Otherwise two
  * clusters accept writes.
  *
