@@ -15,7 +15,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import process from "node:process";
 import { text } from "node:stream/consumers";
 import { parseArgs } from "node:util";
-import { HandlerError, InvalidRequestError, Raft, RefusedError } from "raft";
+import { AnswerForgottenError, HandlerError, InvalidRequestError, Raft, RefusedError } from "raft";
 import reservations from "./machine.ts";
 
 const BODY_BYTES_MAX = 1_024;
@@ -71,6 +71,7 @@ async function serve(request: IncomingMessage, response: ServerResponse): Promis
 function statusOf(error: unknown): number {
   if (error instanceof SyntaxError || error instanceof InvalidRequestError) return 400;
   if (error instanceof HandlerError) return 409;
+  if (error instanceof AnswerForgottenError) return 410; // It was applied, so a retry must stop.
   if (error instanceof RefusedError && error.reasonCode === "request_id_reused") return 422;
   return 503; // The caller can retry with the same key, on any instance.
 }

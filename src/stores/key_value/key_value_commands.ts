@@ -14,7 +14,9 @@ import {
   REVISION_ABOVE_MAX,
   REVISION_LEAP,
 } from "../../base/limits.ts";
+import { orElse } from "../../base/or_else.ts";
 import { type Index, INTEGER_MAX } from "../../base/types.ts";
+import { decodeKvResult } from "../../core/wire/messages/kv_codec.ts";
 import type {
   KvCommand,
   KvCompact,
@@ -63,6 +65,26 @@ import { isFarAbove } from "./undone_revisions.ts";
 const NO_BYTES = new Uint8Array(0);
 const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 const DECIMAL_INTEGER_BYTES_MAX = 17;
+
+const REJECTIONS: readonly KvResult["type"][] = [
+  "conditionFailed",
+  "invalid",
+  "leaseNotFound",
+  "leaseIdTaken",
+  "keyNotFound",
+  "compacted",
+  "futureRevision",
+];
+
+/** True if the encoded result reports that the command at `revision` failed and changed nothing. */
+export function isRejection(encoded: Uint8Array, revision: Index): boolean {
+  // A subclass of the store can have results of its own.
+  const result = orElse(() => decodeKvResult(encoded), null);
+  if (result === null) return false;
+  // A transaction reports an earlier revision if its `else` steps wrote nothing.
+  if (result.type === "transaction") return !result.succeeded && result.revision < revision;
+  return REJECTIONS.includes(result.type);
+}
 
 /**
  * Applies a command, and returns its result, or a generator for a long command. No other command or

@@ -13,7 +13,7 @@
  * stored format. Integers are little endian:
  *
  * ```
- * | last 10 bytes of the id | command digest (4) | log index (8) | log time (8) |
+ * | last 10 bytes of the id | command digest (4) | log index (7) | rejected (1) | log time (8) |
  * ```
  *
  * @module
@@ -32,7 +32,8 @@ const KEY_START = COMMAND_ID_BYTES - KEY_BYTES;
 // Offsets within a record.
 const DIGEST = KEY_BYTES;
 const INDEX = DIGEST + 4;
-const TIME = INDEX + 8;
+const REJECTED = INDEX + 7;
+const TIME = REJECTED + 1;
 export const CHOSEN_RECORD_BYTES: number = TIME + 8;
 
 const PAGE_RECORDS = 1024;
@@ -67,6 +68,8 @@ export interface ChosenIdUse {
   readonly index: Index;
   readonly digest: number;
   readonly logTimeMs: LogTimeMs;
+  /** True if the store rejected the command, which therefore changed nothing. */
+  readonly isRejected: boolean;
 }
 
 export class ChosenIds {
@@ -101,7 +104,8 @@ export class ChosenIds {
       const logTimeMs = getUint64(record, TIME);
       // An id that was reused after the window can have an expired record too.
       if (!hasKey(record, id, offset + KEY_START) || this.#isExpired(logTimeMs, nowMs)) continue;
-      return { index: getUint64(record, INDEX), digest: getUint32(record, DIGEST) | 0, logTimeMs };
+      const digest = getUint32(record, DIGEST) | 0;
+      return { index: readIndex(record), digest, logTimeMs, isRejected: record[REJECTED] === 1 };
     }
     return null;
   }
@@ -113,12 +117,15 @@ export class ChosenIds {
   }
 
   /** Adds the id at `offset`. A full table drops its oldest id. */
-  add(id: Uint8Array, offset: number, { index, digest, logTimeMs }: ChosenIdUse): void {
+  add(id: Uint8Array, offset: number, use: ChosenIdUse): void {
+    const { index, digest, logTimeMs, isRejected } = use;
     if (this.count === this.limits.idsMax) this.#dropOldest();
     const record = this.#nextRecord();
     for (let at = 0; at < KEY_BYTES; at += 1) record[at] = id[offset + KEY_START + at]!;
     putUint32(record, DIGEST, digest >>> 0);
+    // An index has at most 53 bits, so its last byte is free.
     putUint64(record, INDEX, index);
+    record[REJECTED] = isRejected ? 1 : 0;
     putUint64(record, TIME, logTimeMs);
     this.#register(record);
   }
@@ -209,6 +216,10 @@ export class ChosenIds {
     this.#index = null;
     this.#indexCapacity = 0;
   }
+}
+
+function readIndex(record: Uint8Array): Index {
+  return getUint32(record, INDEX) + (getUint32(record, INDEX + 4) & 0xff_ffff) * 2 ** 32;
 }
 
 function hasKey(record: Uint8Array, bytes: Uint8Array, start: number): boolean {

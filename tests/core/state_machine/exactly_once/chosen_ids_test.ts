@@ -2,6 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes, putUint32 } from "../../../../src/base/bytes.ts";
+import { defineStateMachine } from "../../../../mod.ts";
+import { encodeTransaction } from "../../../../src/client/key_value/transaction.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
+import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import { CHOSEN_IDS_FORMAT, type Format } from "../../../../src/base/types.ts";
 import { ByteSource } from "../../../../src/core/state_machine/byte_source.ts";
@@ -57,7 +62,56 @@ function retryAll(gate: CommandGate): string[] {
 
 const REMEMBERED = ["answerForgotten", "answerForgotten", "duplicate"];
 
+/** Applies each command, evicts its result, and returns the outcomes of retries after a snapshot. */
+async function retryEvicted(
+  create: () => StateMachine,
+  commands: readonly Uint8Array[],
+): Promise<string[]> {
+  const limits = { ...DEDUPLICATION_LIMITS, idsMax: 1 };
+  const [gate, restored] = [create(), create()].map((one) => new CommandGate(one, { limits }));
+  gate!.useFormat(CHOSEN_IDS_FORMAT);
+  let index = 0;
+  const send = (target: CommandGate, command: Uint8Array, id: number): string => {
+    index += 1;
+    const context = { index, term: 1, logTimeMs: index };
+    return target.applyEntry(encodeCommandPayload(chosenId(id), command), context).type;
+  };
+  commands.forEach((command, id) => assert.equal(send(gate!, command, id), "applied"));
+  for (let id = 100; id < 120; id += 1) send(gate!, commands[0]!, id);
+  const chunks = asyncChunks(allChunks(gate!.takeSnapshot()));
+  await restored!.restoreSnapshot(chunks, { format: CHOSEN_IDS_FORMAT });
+  return commands.map((command, id) => send(restored!, command, id));
+}
+
 describe("chosen_ids", () => {
+  it("a retry of a rejected write to keys is not reported as applied", async () => {
+    const put = { put: "a", value: "1" };
+    const compare = [{ key: "missing", exists: true }];
+    const commands = [
+      { then: [put] },
+      { compare, else: [put] },
+      { compare, then: [put] },
+      { then: [{ put: "missing", keepValue: true }] },
+    ].map((transaction) => encodeKvCommand(encodeTransaction(transaction)));
+    assert.deepEqual(
+      await retryEvicted(() => new KeyValueStore(), commands),
+      ["answerForgotten", "answerForgotten", "invalid", "invalid"],
+    );
+  });
+
+  it("a retry of a command whose handler threw is not reported as applied", async () => {
+    const seats = defineStateMachine({})
+      .command("look", () => ({ error: "only a result" }))
+      .command("hold", () => assert.fail("The seat is taken"));
+    const commands = ['{"look":null}', '{"hold":null}'].map((text) =>
+      new TextEncoder().encode(text)
+    );
+    assert.deepEqual(
+      await retryEvicted(() => seats.create(), commands),
+      ["answerForgotten", "invalid"],
+    );
+  });
+
   it("a retry is not applied after the cache has evicted its result", () => {
     const gate = fullGate();
     assert.deepEqual(retryAll(gate), REMEMBERED);
@@ -130,22 +184,23 @@ describe("chosen_ids", () => {
     const idsMax = 5_000;
     const added = 12_345;
     const table = new ChosenIds({ idsMax, keptMsMin: 0, windowMs: added });
+    const useOf = (number: number) => ({
+      index: 2 ** 52 + number,
+      digest: -number,
+      logTimeMs: number,
+      isRejected: number % 2 === 0,
+    });
     let early: Uint8Array[] = [];
     let earlyBytes: Uint8Array = new Uint8Array(0);
     for (let number = 1; number <= added; number += 1) {
-      table.add(chosenId(number), 0, {
-        index: 2 ** 40 + number,
-        digest: -number,
-        logTimeMs: number,
-      });
+      table.add(chosenId(number), 0, useOf(number));
       if (number === 5_500) earlyBytes = joinBytes(early = table.view());
     }
     assert.deepEqual(joinBytes(early), earlyBytes);
     for (let number = 1; number <= added; number += 1) {
-      const use = { index: 2 ** 40 + number, digest: -number, logTimeMs: number };
       assert.deepEqual(
         table.find(chosenId(number), 0, added),
-        number > added - idsMax ? use : null,
+        number > added - idsMax ? useOf(number) : null,
       );
     }
     while (table.count > 0) table.dropExpired(3 * added);
