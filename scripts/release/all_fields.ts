@@ -1,8 +1,7 @@
 /**
  * Values that set every field of the stored structs and of the handshake, for write_fixtures.ts.
- * The encoder of an older release ignores the fields that it does not know.
+ * The encoder of the previous release ignores the fields that it does not know.
  */
-import { FORMAT_MIN, SPARE_FORMAT, WITNESS_FORMAT } from "../../src/base/types.ts";
 import { PLAIN_RANGE } from "../../src/core/wire/messages/kv_messages.ts";
 
 const idOf = (digit: number): string => digit.toString(16).repeat(32);
@@ -80,8 +79,9 @@ export function configurationIn(format: number): object {
     drained: [6],
     machineVersion: 3,
     firstMachineVersion: 2,
-    ...(format >= WITNESS_FORMAT && { witness: 1 }),
-    ...(format >= SPARE_FORMAT && { spares: [7], lastId: 11 }),
+    witness: 1,
+    spares: [7],
+    lastId: 11,
     removedAutomatically: [8, 9],
     removedByOperator: [10, 11],
   };
@@ -108,11 +108,6 @@ const CLONE_PAIR = {
   cloneAddress: "clone:7238",
   isConfirmed: true,
   isOutdated: true,
-  // The names of the first four fields in release 0.3.0.
-  earlierId: idOf(4),
-  laterId: idOf(5),
-  earlierAddress: "survivor:7238",
-  laterAddress: "clone:7238",
 };
 
 /** Returns a request and a response. */
@@ -162,8 +157,7 @@ export function handshakesIn(format: number): object[] {
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Returns key-value commands with the fields that a release's own test samples leave out. */
-export function commandsIn(format: number): object[] {
-  if (format === FORMAT_MIN) return [];
+export function allCommands(): object[] {
   const keys = { key: bytesOf("a"), end: bytesOf("z") };
   const count = { ...PLAIN_RANGE, keys, countOnly: true, createRevisionMin: 3 };
   const deletion = { type: "delete", keys, returnPrevious: true };
@@ -174,7 +168,7 @@ export function commandsIn(format: number): object[] {
 }
 
 /** Like `commandsIn`, for results. */
-export function resultsIn(format: number): object[] {
+export function allResults(): object[] {
   const page = { revision: 9, more: true };
   const lease = {
     id: 4,
@@ -187,7 +181,6 @@ export function resultsIn(format: number): object[] {
     { ...page, type: "lease", lease, items: [] },
     { ...page, type: "leases", leases: [lease] },
   ];
-  if (format === FORMAT_MIN) return leases;
   const entry = {
     key: bytesOf("a"),
     value: bytesOf("b"),
