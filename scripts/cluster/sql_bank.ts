@@ -12,7 +12,7 @@
  * no watcher may miss a change.
  *
  * The report lists the commits with an unknown outcome by cause and by the latest fault. For a
- * comparison, give --binary an older release, from 0.6.0 on.
+ * comparison, give --binary the previous release.
  *
  * Each client waits for --pause between its transactions. Exits with code 0 if all checks pass.
  * Prints the folder with the logs and the exported databases. Needs sqlite3, and root to mount a

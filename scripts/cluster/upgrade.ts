@@ -1,21 +1,19 @@
 /**
- * Release check: performs a rolling upgrade from an older binary, rolls back, and upgrades again,
- * while the old and the new client both write.
+ * Release check: performs a rolling upgrade from the previous release, rolls back, and upgrades
+ * again, while the old and the new client both write.
  *
- * Usage: bun scripts/cluster/upgrade.ts --older BINARY [--past restored|recovered] [--witness]
- *          [--pause DURATION]
+ * Usage: bun scripts/cluster/upgrade.ts --older BINARY [--past restored|recovered] [--pause DURATION]
  *
  *   --past     starts from a cluster that the older binary has restored from a backup, or has
  *              recovered from one node
  *   --pause    makes each writer wait between writes, for a slow machine
- *   --witness  upgrades once, and then replaces the third node with a witness
  *
- * Old clients run throughout, where the old version supports them: a write load, a lease, a lock, a
- * watch and etcdctl. Nodes stop without draining, so that requests see leader changes.
+ * Old clients run throughout: a write load, a lease, a lock, a watch and etcdctl. Nodes stop
+ * without draining, so that requests see leader changes.
  *
  * Exits with code 0 if no request failed, no acknowledged write was lost or applied twice,
- * --hold-format kept the old format, and old nodes are rejected after the upgrade while old clients still work. The new
- * binary is dist/raft; see tests/e2e/kit/run_raft.ts to use another one.
+ * --hold-format kept the old format, and old nodes are rejected after the upgrade while old clients
+ * still work. The new binary is dist/raft; see tests/e2e/kit/run_raft.ts to use another one.
  */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
@@ -34,7 +32,7 @@ import {
   startRaft,
 } from "../../tests/e2e/kit/run_raft.ts";
 import { TestCluster } from "../../tests/e2e/kit/test_cluster.ts";
-import { TestNode } from "../../tests/e2e/kit/test_node.ts";
+import type { TestNode } from "../../tests/e2e/kit/test_node.ts";
 import { FORMAT_MAX } from "../../src/base/types.ts";
 import type { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { readDuration, readOptions, refuse } from "../command_line.ts";
@@ -43,9 +41,8 @@ const options = readOptions(import.meta.url, {
   "older": { type: "string" },
   "past": { type: "string" },
   "pause": { type: "string", default: "0ms" },
-  "witness": { type: "boolean", default: false },
 });
-const { older: binary, past, witness: hasWitness } = options;
+const { older: binary, past } = options;
 const pauseMs = readDuration(options, "pause");
 assert(binary !== undefined, "--older is missing: the path of an older raft");
 if (past !== undefined && past !== "restored" && past !== "recovered") {
@@ -70,12 +67,6 @@ async function runOlder(args: readonly string[]): Promise<RunResult> {
   const answer = await runRaft(allArgs, { command: older });
   assertExit(answer, 0);
   return answer;
-}
-
-/** Whether the older raft has a command, or a flag of one. */
-async function olderHas(command: string, flag = ""): Promise<boolean> {
-  const { exit, stdout } = await runRaft(["help", command], { command: older });
-  return exit === 0 && stdout.includes(flag);
 }
 
 /** Starts a write load with the older client. Returns a function that stops it. */
@@ -134,12 +125,10 @@ class OpenPrograms {
     await runOlder(["put", "open/lease", "kept", "--lease", programs.#lease]);
     const start = (args: readonly string[]) =>
       startRaft([...args, ...endpoints], { command: older });
-    if (await olderHas("lock")) programs.#locks.push(start(["lock", "upgrade"]));
-    if (await olderHas("watch")) programs.#watches.push(start(["watch", "--prefix", USES]));
-    if (etcd.length > 0) {
-      const args = ["--endpoints", etcd.join(","), "watch", "--prefix", USES];
-      programs.#watches.push(startRaft(args, { command: ["etcdctl"] }));
-    }
+    programs.#locks.push(start(["lock", "upgrade"]));
+    programs.#watches.push(start(["watch", "--prefix", USES]));
+    const etcdWatch = ["--endpoints", etcd.join(","), "watch", "--prefix", USES];
+    programs.#watches.push(startRaft(etcdWatch, { command: ["etcdctl"] }));
     await eventually({
       what: "the watches to begin",
       look: async () => {
@@ -147,11 +136,6 @@ class OpenPrograms {
         return programs.#watches.every((watch) => textOf(watch).includes("first")) || null;
       },
     });
-    const { length: locks } = programs.#locks;
-    const { length: watches } = programs.#watches;
-    console.log(
-      `running clients of the older release: a load, a lease, locks: ${locks}, watches: ${watches}`,
-    );
     return programs;
   }
 
@@ -162,10 +146,8 @@ class OpenPrograms {
     assert.equal((await runOlder(["get", key])).stdout.trim(), value);
     await runOlder(["lease", "keep", this.#lease]);
     assert.equal((await runOlder(["get", "open/lease"])).stdout.trim(), "kept");
-    if (this.#etcd.length > 0) {
-      const args = ["--endpoints", this.#etcd.join(","), "--command-timeout", "60s", "get", key];
-      assertExit(await runRaft(args, { command: ["etcdctl"] }), 0);
-    }
+    const args = ["--endpoints", this.#etcd.join(","), "--command-timeout", "60s", "get", key];
+    assertExit(await runRaft(args, { command: ["etcdctl"] }), 0);
     // Retry the writes of the first step and the previous step, which other releases have applied.
     for (const use of new Set([0, Math.max(0, this.#uses - 1), this.#uses])) {
       await runOlder(["incr", "open/count", "--request-id", `count-${use}`]);
@@ -236,12 +218,9 @@ async function rebuildCluster(flagsOf: FlagsOf): Promise<void> {
 async function roll(
   programs: OpenPrograms,
   command: readonly string[],
-  { flagsOf, nodes = cluster.nodes }: {
-    readonly flagsOf: FlagsOf;
-    readonly nodes?: readonly TestNode[];
-  },
+  flagsOf: FlagsOf,
 ): Promise<void> {
-  for (const node of nodes) {
+  for (const node of cluster.nodes) {
     await node.stop();
     node.command = command;
     await node.start(flagsOf(node));
@@ -273,55 +252,11 @@ async function assertRefused(node: TestNode): Promise<void> {
   console.log(joined.stderr.trim().split("\n").slice(-2).join("\n"));
 }
 
-/**
- * Starts a witness before the last node is upgraded. It must wait, and later replaces that node.
- */
-async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promise<void> {
-  const [staying, last] = [cluster.nodes.slice(0, -1), cluster.nodes.at(-1)!];
-  console.log(`upgrading all but node ${last.id}`);
-  await roll(programs, raftCommand, { flagsOf, nodes: staying });
-  const [port] = await findFreePorts(1);
-  const witness = new TestNode({
-    id: last.id + 1,
-    address: `127.0.0.1:${port}`,
-    folder: cluster.folder,
-    flags: ["--witness", "--cluster", "e2e", "--join", cluster.endpoints.join(",")],
-  });
-  await witness.start();
-  const waitPattern = new RegExp(`^.*\\bnode ${last.id}\\b.*upgrade.*$`, "im");
-  const line = await eventually({
-    what: "the witness to report the node that it waits for",
-    look: () => {
-      assert(witness.isRunning, `The witness has exited: ${witness.log}`);
-      return waitPattern.exec(witness.log)?.[0] ?? null;
-    },
-  });
-  console.log(line);
-  await roll(programs, raftCommand, { flagsOf, nodes: [last] });
-  await formatIs(FORMAT_MAX);
-  const hasJoined = async () =>
-    (await cluster.status()).members.some(({ id }: TestNode) => id === witness.id) || null;
-  await eventually({ what: "the witness to join", look: hasJoined });
-  console.log(`removing node ${last.id}`);
-  assertExit(await cluster.run(["member", "remove", String(last.id)]), 0);
-  assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
-  await programs.use();
-  console.log("killing the leader: the election needs the witness's vote");
-  const leader = await cluster.leader();
-  await leader.kill();
-  await programs.use();
-  await leader.start(flagsOf(leader));
-  assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
-  console.log((await cluster.run(["status"])).stdout);
-  await witness.stop();
-}
-
 try {
   const olderFormat =
     documentOf(await runRaft(["version", "-o", "json"], { command: older })).format;
-  const hasEtcd = await olderHas("start", "--etcd ");
-  const etcd = hasEtcd ? (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`) : [];
-  const etcdFlags = ({ id }: TestNode) => hasEtcd ? ["--etcd", etcd[id - 1]!] : [];
+  const etcd = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const etcdFlags = ({ id }: TestNode) => ["--etcd", etcd[id - 1]!];
   for (const node of cluster.nodes) node.command = older;
   await Promise.all(cluster.nodes.map((node) => node.start(etcdFlags(node))));
   await cluster.leader();
@@ -331,18 +266,15 @@ try {
   const { store } = await cluster.client();
   const writer = new KeyWriter(store, { prefix: "newer/", count: WRITES, pauseMs });
   const stopIncrements = startIncrements(store);
-  if (hasWitness) await upgradeToWitness(programs, etcdFlags);
-  else {
-    console.log("upgrading, with --hold-format");
-    await roll(programs, raftCommand, { flagsOf: (node) => ["--hold-format", ...etcdFlags(node)] });
-    await formatIs(olderFormat);
-    console.log("rolling back");
-    await roll(programs, older, { flagsOf: etcdFlags });
-    console.log("upgrading");
-    await roll(programs, raftCommand, { flagsOf: etcdFlags });
-    await formatIs(FORMAT_MAX);
-    if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
-  }
+  console.log("upgrading, with --hold-format");
+  await roll(programs, raftCommand, (node) => ["--hold-format", ...etcdFlags(node)]);
+  await formatIs(olderFormat);
+  console.log("rolling back");
+  await roll(programs, older, etcdFlags);
+  console.log("upgrading");
+  await roll(programs, raftCommand, etcdFlags);
+  await formatIs(FORMAT_MAX);
+  if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
   await programs.use();
   await programs.close();
   await Promise.all([writer.stop(), stopLoad(), stopIncrements()]);

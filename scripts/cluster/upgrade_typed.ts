@@ -6,7 +6,7 @@
  *
  * Exits with code 0 if no command failed, each timer fired once, in order and not early, each effect
  * ran with its own id and had one outcome, and all nodes have the same state after a final restart.
- * The older binary must be release 0.4.0 or later. The new binary is dist/raft.
+ * The older binary is the previous release. The new binary is dist/raft.
  */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, symlinkSync } from "node:fs";
