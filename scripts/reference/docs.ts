@@ -4,8 +4,7 @@
  * Usage: npm run docs
  *
  * `deno doc` does not list names in a useful order, so this script adds tables of names by topic to
- * each entry point's introduction: first the names for applications, then the advanced ones, and
- * then the deprecated ones.
+ * each entry point's introduction: first the names for applications, and then the advanced ones.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -90,7 +89,7 @@ function docCommentOf({ name, path }: Name): string {
 
 /** The tables of names by topic, as lines of a comment. */
 function printTables(names: readonly Name[]): string {
-  const hidden = names.filter((name) => /@(?:deprecated|ignore|internal)/.test(docCommentOf(name)));
+  const hidden = names.filter((name) => /@(?:ignore|internal)/.test(docCommentOf(name)));
   const topicOf = ({ name, path }: Name): Topic | undefined =>
     [...APPLICATION_TOPICS, ...ADVANCED_TOPICS].find(([, pattern]) =>
       pattern.test(`${path}#${name}`)
@@ -105,16 +104,9 @@ function printTables(names: readonly Name[]): string {
       ? []
       : [heading, "", "| Topic | Names |", "| --- | --- |", ...rows, ""];
   };
-  const hiddenNames = hidden.map(({ name }) => `\`${name}\``).join(", ");
   return [
     ...table("## For applications", APPLICATION_TOPICS),
     ...table("## Advanced", ADVANCED_TOPICS),
-    ...(hidden.length === 0 ? [] : [
-      "## Deprecated or internal",
-      "",
-      `These names still work, but new code should not use them: ${hiddenNames}.`,
-      "",
-    ]),
   ].map((line) => ` * ${line}\n`).join("");
 }
 

@@ -121,8 +121,8 @@ export const NOTE_CODES = [
 export type NoteCode = typeof NOTE_CODES[number];
 
 /**
- * The notes with the severity `info`. A status carries them in `warnings`, because an older client
- * reports every unknown entry of `notes` as a problem. Their messages must include the remedy.
+ * The notes with the severity `info`. A status carries them in `warnings`, because a client reports
+ * every unknown entry of `notes` as a problem. Their messages must include the remedy.
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "field_missing",

@@ -62,7 +62,6 @@ const SPAN_GROWTH = 16;
  * Reads the past revisions of a key, newest first.
  *
  * @throws {RevisionCompactedError} If `options.revision` has been compacted.
- * @throws {RefusedError} If the node runs a release that has no history.
  */
 export async function keyHistory(
   store: Store,

@@ -1,6 +1,6 @@
 /**
  * The files that describe a cluster at a backup destination: membership records and retirement
- * markers. Releases before 0.3.0 ignore these files.
+ * markers.
  *
  * ```
  * NAME.SEQUENCE.CLUSTER_ID.TOKEN.members        the members and the lineage, as JSON

@@ -108,7 +108,7 @@ export async function takeLastSnapshot(clock: Clock, driver: DriverLoop): Promis
     await sleep(clock, APPLIED_CHECK_MS);
   }
   // Timers whose input the current code rejected get another try with the edited code.
-  gate.store.handlers?.edits?.unblockTimers();
+  gate.store.handlers?.edits.unblockTimers();
   // The snapshot taker logs its failures.
   await snapshotTaker.takeAnother().catch(() => {});
 }

@@ -4,7 +4,7 @@ import { describe } from "node:test";
 import { BOOTSTRAP_DELAY_MS, DISCOVERY_MS } from "../../../src/base/limits.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
-import { SPARE_FORMAT } from "../../../src/base/types.ts";
+import { FORMAT_FLOOR } from "../../../src/base/types.ts";
 import { commandWith, FleetWorld, idOf, oldDirsOf, scenarios } from "./fleet_world.ts";
 import { hasReasonCode } from "../../../src/base/reason_codes.ts";
 import { CounterMachine } from "../../core/state_machine/counter_machine.ts";
@@ -74,7 +74,7 @@ describe("runAutopilot", () => {
       world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
       await world.join();
       await world.healthy();
-      assert.equal(world.configuration!.format, SPARE_FORMAT);
+      assert.equal(world.configuration!.format, FORMAT_FLOOR);
     },
 
     "rejects a joining node whose state machine version is incompatible": async () => {

@@ -17,7 +17,7 @@ function replicaOfFormat3(): StoreReplica {
 }
 
 describe("the settings of the key-value store", () => {
-  it("are visible through the deprecated access hooks", () => {
+  it("are visible through the access hooks", () => {
     const replica = replicaOfFormat3();
     const { access } = replica.store;
     const command = { type: "setAccess", rules: RULES, revision: 0 } as const;

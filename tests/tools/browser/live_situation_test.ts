@@ -126,7 +126,7 @@ describe("the status headline", () => {
     const view = cluster.view();
     assert.deepEqual(explainMissingLogs(view, new LivePicture().update(view, 0, 1)), [
       "Node 5 has not responded since this page was opened.",
-      "Nodes 1 and 3 run an older version, which does not report log details.",
+      "Nodes 1 and 3 have no entries yet.",
     ]);
   });
 

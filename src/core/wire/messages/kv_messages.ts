@@ -278,7 +278,7 @@ export interface KvGet {
 
 /**
  * Lists the keys with a prefix in ascending byte order. This is the predecessor of {@linkcode
- * KvRange}, and release 0.1.0 supports it. Do not add fields: use a range instead.
+ * KvRange}, and every format supports it. Do not add fields: use a range instead.
  */
 export interface KvList {
   readonly type: "list";

@@ -74,8 +74,7 @@ export class AuditLog {
         const details = { target: JSON.stringify(target) };
         outcome.then((bytes) => {
           const reply = JSON.parse(new TextDecoder().decode(bytes));
-          // A SQL leader of 0.4 rejects the call in its reply. An unfinished kill returns false.
-          if (reply?.code === "BAD_REQUEST") return;
+          // An unfinished kill returns false.
           this.log(action, reply === false ? "unknown" : "done", details);
         }).catch((error) => this.#logIfOutcomeUnknown(action, error, details));
         return outcome;

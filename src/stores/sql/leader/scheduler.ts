@@ -339,7 +339,7 @@ export class Scheduler {
    */
   #maySkipRound({ caller, isLeaseRead }: PipelineCall): boolean {
     const isStateRecentEnough = caller.staleRead === "allowed" ||
-      (isLeaseRead && this.#parts.host.isCurrentByLease?.() === true);
+      (isLeaseRead && this.#parts.host.isCurrentByLease());
     // Lease reads and live queries must see every applied change. SQLite lacks a proposal that was
     // reported as lost but has committed, and a round then restarts SQLite.
     return isStateRecentEnough && this.#owner.committer.isUpToDate;

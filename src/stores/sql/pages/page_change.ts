@@ -77,7 +77,7 @@ export class PartEncoder {
     this.pagesAdded += 1;
   }
 
-  /** Returns the command, and starts a new one. `receipts` requires `RECEIPT_FORMAT`. */
+  /** Returns the command, and starts a new one. */
   finish(header: PartHeader, receipts: Uint8Array | null = null): Uint8Array {
     const { version, changeId, part, pageCount } = header;
     const pagesEnd = 4 * this.#wordCount;

@@ -22,13 +22,6 @@ const reasons: readonly MissingLogReason[] = [
       "have not responded since this page was opened",
     ],
   },
-  {
-    appliesTo: ({ activity }) => activity === null,
-    texts: [
-      "runs an older version, which does not report log details",
-      "run an older version, which does not report log details",
-    ],
-  },
   { appliesTo: () => true, texts: ["has no entries yet", "have no entries yet"] },
 ];
 

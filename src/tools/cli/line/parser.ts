@@ -270,8 +270,7 @@ function hasSubcommand(name: string, words: readonly string[], catalogue: Catalo
   const seconds = subcommands(catalogue, name);
   if (seconds.length === 0) return false;
   const end = words.indexOf("--");
-  // For compatibility with releases in which `once` had no subcommands, `raft once ls … -- CMD`
-  // runs a job named "ls".
+  // No subcommand of `once` runs a command, so `raft once ls … -- CMD` runs a job named "ls".
   if (name === "once" && end >= 0) return false;
   const own = end < 0 ? words : words.slice(0, end);
   const { operands, unknown } = splitArgs(own, fieldsOf(globalSettings), true);

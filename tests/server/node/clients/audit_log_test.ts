@@ -66,8 +66,6 @@ describe("the audit log", () => {
     assert.deepEqual(await outcomesAfter(true), ["done"]);
     // The request may still commit.
     assert.deepEqual(await outcomesAfter(false), ["unknown"]);
-    // This is the reply of a leader of release 0.4.0.
-    assert.deepEqual(await outcomesAfter({ code: "BAD_REQUEST", message: "Not a pipeline" }), []);
   });
 
   it("records administrative actions from every port", async () => {

@@ -51,7 +51,7 @@ describe("raft doctor", () => {
       [full, []],
       [{ archive: { enabled: false } }, ["backups"]],
       [{ backup, archive: { enabled: false } }, ["archive"]],
-      // A witness, or a server of an older release.
+      // A witness.
       [{}, []],
     ] as const;
     const members = [memberOf(1), memberOf(2)];
