@@ -233,12 +233,15 @@ describe("A key-value node with a memory limit", () => {
       const count = await putKeys(store, 440, Infinity);
       await store.keepLeaseAlive(lock.leaseId);
       await lock.release();
-      // Overwrites fill the history, until that would end the node.
-      assert.ok(await putKeys(store, 0, count) > 0);
+      // Overwrites fill the history, which the leader discards whenever the budget is used up.
+      assert.equal(await putKeys(store, 0, 40), 40);
       const health: HealthVerdict = JSON.parse((await base.run(["health", "-o", "json"])).stdout);
       assert.ok(health.findings.some(({ code }) => code === "memory_low"));
 
-      await client.triggerSnapshot({ endpoint: leader.address });
+      // Leadership may have moved to the server with more free memory.
+      for (const { address } of base.others(follower)) {
+        await client.triggerSnapshot({ endpoint: address });
+      }
       await follower.start(flags);
       await base.lead(follower);
       assert.match(follower.log, /Installed/);

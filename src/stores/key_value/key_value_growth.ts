@@ -17,7 +17,7 @@ import type { KeyValueData } from "./key_value_data.ts";
 import { EXPIRY_BYTES, expiryBytes } from "./key_value_quota.ts";
 import { NO_ENTRY } from "./key_value_table.ts";
 
-/** A command whose keys and values are larger than this in total may not use the budget. */
+/** A command that adds more to the keys and values may not use the budget. */
 const SMALL_BYTES_MAX = 1024;
 /** The longest value of a counter. */
 const COUNTER_BYTES = 17;
@@ -126,17 +126,21 @@ function writesOf(command: KvCommand | KvOperation): Write[] {
   }
 }
 
-/** New keys without a lease get half of the budget, so that they cannot take it from the locks. */
+/**
+ * Locks, leases and small overwrites may use the whole budget. Small new keys and large overwrites get
+ * half, so that they cannot take it from the locks. Large new keys get none.
+ */
 function budgetShareOf({ table }: KeyValueData, writes: readonly Write[]): number {
-  let bytes = 0;
-  let share = 1;
+  let addedBytes = 0;
+  let copiedBytes = 0;
+  let addsLastingKey = false;
   for (const { key, valueBytes, lifetime } of writes) {
     const found = table.find(key);
-    bytes += Math.max(
-      key.length + valueBytes,
-      found === NO_ENTRY ? 0 : table.contentBytesOf(found),
-    );
-    if (found === NO_ENTRY && lifetime?.type !== "lease") share = 0.5;
+    const oldBytes = found === NO_ENTRY ? 0 : table.contentBytesOf(found);
+    addedBytes += Math.max(0, key.length + valueBytes - oldBytes);
+    copiedBytes += oldBytes;
+    addsLastingKey ||= found === NO_ENTRY && lifetime?.type !== "lease";
   }
-  return bytes <= SMALL_BYTES_MAX ? share : 0;
+  if (addedBytes > SMALL_BYTES_MAX) return 0;
+  return addsLastingKey || copiedBytes > SMALL_BYTES_MAX ? 0.5 : 1;
 }

@@ -105,7 +105,7 @@ describe("A leader near its memory limit", () => {
     await world.settle(lock.release());
   });
 
-  it("only reuses free slots inside the last reserve", async () => {
+  it("reuses free slots inside the last reserve, but not the memory of a large value", async () => {
     const { world, store, put, fill, memory } = await MemoryWorld.open();
     const record = new Uint8Array(4_000);
     await put("record/0", record);
@@ -115,7 +115,7 @@ describe("A leader near its memory limit", () => {
     memory.otherProcessBytes = 30 * MIB;
     await world.pass(3_000);
     const outcomes = [await put("key/0"), await put("key/1"), await put("record/1", record)];
-    assert.deepEqual(outcomes, [false, false, true]);
+    assert.deepEqual(outcomes, [false, true, true]);
     assert.equal(await world.accepts(store.keepLeaseAlive(leaseId)), true);
     assert.equal(await world.accepts(store.delete("key/1")), true);
   });
