@@ -134,8 +134,8 @@ const commands: readonly Mutation[] = [
     name: "chosen_id_forgotten",
     fault: "a retry with a chosen id is applied again after the cache has evicted its result",
     file: "src/core/state_machine/exactly_once/command_gate.ts",
-    find: "this.#chosenIds.add(bytes, start, { index, digest, logTimeMs });",
-    replace: "void [index, logTimeMs];",
+    find: "this.#chosenIds.add(bytes, start, { index, digest, logTimeMs, isRejected });",
+    replace: "void [index, logTimeMs, isRejected];",
   },
 ];
 
