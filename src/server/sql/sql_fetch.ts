@@ -8,7 +8,7 @@ import type { Bytes } from "../../base/types.ts";
 import { clusterClient, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { errorToProblem } from "../gateways/api/problems.ts";
-import { sqlErrorResponse } from "../gateways/api/sql_requests.ts";
+import { keyedWriteProblem, sqlErrorResponse } from "../gateways/api/sql_requests.ts";
 import type { Raft } from "../library/raft.ts";
 import { serveHrana } from "./hrana_routes.ts";
 import { withLeaseReads } from "./lease_reads.ts";
@@ -73,9 +73,10 @@ export function sqlFetch(
     const bytes = new Uint8Array(await request.arrayBuffer());
     signal?.throwIfAborted();
     const sender = createCallSender(target, {});
+    const writeRefusal = request.headers?.has("idempotency-key") ? keyedWriteProblem() : null;
     // An aborted request continues in the background, to roll back a transaction that it began.
     const served = serveHrana(
-      { method, path: new URL(url).pathname, body: bytes, signal },
+      { method, path: new URL(url).pathname, body: bytes, signal, writeRefusal },
       consistency === "lease" ? withLeaseReads(sender) : sender,
       consistency === "stale" ? maxAgeMs : undefined,
     ).catch((error) => sqlErrorResponse(errorToProblem(error)));

@@ -265,6 +265,15 @@ describe("the SQL store's routes", () => {
     assert.match(String(json.fix), /\/v2\/pipeline/);
   });
 
+  it("refuse a write with an idempotency key through sqlFetch", { skip }, async () => {
+    const statusOf = async (sql: string): Promise<number> => {
+      const init = { method: "POST", body: once(sql), headers: { "Idempotency-Key": "order 1" } };
+      return (await sqlFetch(nodes[0]!)("http://raft/v2/pipeline", init)).status;
+    };
+    assert.equal(await statusOf("CREATE TABLE keyed_fetch (a)"), 400);
+    assert.equal(await statusOf("SELECT 1"), 200);
+  });
+
   it("are refused by a key-value node", { skip }, async () => {
     const node = await start({ api: API });
     await assertError(send(PIPELINE, { body: INSERT, node }), [501, "BAD_REQUEST"]);

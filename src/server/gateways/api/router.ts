@@ -9,7 +9,7 @@ import type { ClusterId } from "../../../base/types.ts";
 import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { RESENDING_DENO_FIX, resendRefusal } from "../http/http1/resending_clients.ts";
-import { NO_CUSTOM_MACHINE_FIX, SQL_KEY_FIX } from "./api_advice.ts";
+import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { browserRequestProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
@@ -22,7 +22,13 @@ import { errorToProblem, invalidRequest, Problem, PROBLEM_TYPE } from "./problem
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { isSqlRequest, sqlErrorResponse, type SqlRoutes, VERSION_PATHS } from "./sql_requests.ts";
+import {
+  isSqlRequest,
+  keyedWriteProblem,
+  sqlErrorResponse,
+  type SqlRoutes,
+  VERSION_PATHS,
+} from "./sql_requests.ts";
 import { subscribeRoute } from "./subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
@@ -155,13 +161,7 @@ export async function handleRequest(
 
 /** SQL has no request ids, so a request that is sent again would be applied again. */
 function sqlWriteRefusal(exchange: Http1Exchange): Problem | null {
-  if (exchange.header("idempotency-key") !== null) {
-    return invalidRequest(
-      "Cannot accept a SQL write with the header Idempotency-Key, because a retry would be applied " +
-        "again",
-      ...SQL_KEY_FIX,
-    );
-  }
+  if (exchange.header("idempotency-key") !== null) return keyedWriteProblem();
   const reason = resendRefusal(exchange);
   return reason === null ? null : invalidRequest(reason, RESENDING_DENO_FIX);
 }

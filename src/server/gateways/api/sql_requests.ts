@@ -7,8 +7,9 @@
 import { redactTokens } from "../../../base/without_tokens.ts";
 import type { CallOrigin } from "../../../client/proposer.ts";
 import type { HttpExchange, HttpResponse } from "../http/calls.ts";
+import { SQL_KEY_FIX } from "./api_advice.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
-import type { Problem } from "./problems.ts";
+import { invalidRequest, type Problem } from "./problems.ts";
 
 export interface SqlRequest {
   readonly method: string;
@@ -102,4 +103,13 @@ export function sqlErrorResponse({ status, message, options }: Problem): HttpRes
   const text = fix.length === 0 ? message : `${message}: ${fix.join("; ")}`;
   const body = redactTokens(sqlErrorBody(CODES[status] ?? "BAD_REQUEST", text));
   return { status, contentType: JSON_TYPE, body };
+}
+
+/** The `writeRefusal` of a request that has the header `Idempotency-Key`. */
+export function keyedWriteProblem(): Problem {
+  return invalidRequest(
+    "Cannot accept a SQL write with the header Idempotency-Key, because a retry would be applied " +
+      "again",
+    ...SQL_KEY_FIX,
+  );
 }
