@@ -27,7 +27,11 @@ import { CommandAttempts } from "./retry_rule.ts";
  */
 export const reportsAttemptOnly: unique symbol = Symbol("reportsAttemptOnly");
 
+/** An internal option of `RaftClient.propose` for lease renewals, which must not wait in a backlog. */
+export const isUrgent: unique symbol = Symbol("isUrgent");
+
 export interface AttemptOptions {
+  readonly [isUrgent]?: boolean;
   readonly [reportsAttemptOnly]?: boolean;
 }
 

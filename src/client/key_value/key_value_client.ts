@@ -87,6 +87,7 @@ import {
   type TransactionStep,
 } from "./transaction.ts";
 import { SQL_RULE_PREFIX } from "./sql_rule.ts";
+import { isUrgent } from "../retry_error.ts";
 
 /** Grants a client access to the keys that start with a prefix. */
 export interface AccessRule {
@@ -843,7 +844,9 @@ export class KeyValueClient {
    */
   async keepLeaseAlive(leaseId: Index, options: ProposeOptions = {}): Promise<LeaseOutcome> {
     checkIndex("leaseId", leaseId);
-    return await this.#changeLease({ type: "leaseKeepAlive", leaseId }, options);
+    checkOptions(options, OPTIONS.propose);
+    const urgently = { ...options, [isUrgent]: true };
+    return await this.#changeLease({ type: "leaseKeepAlive", leaseId }, urgently);
   }
 
   /**

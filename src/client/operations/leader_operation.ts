@@ -49,6 +49,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
       case "notLeader":
         return this.#followLeaderHint(answer);
       case "overloaded":
+        return this.waitForCapacity();
       case "changeInProgress":
         return this.waitForNextRound();
       default:

@@ -44,6 +44,8 @@ export interface OperationHost {
   closeError(): RaftError;
   /** Parks an operation until a connection or the leader has changed. */
   park(operation: Operation): void;
+  /** Parks an operation that a node has rejected as an overload, until others have completed. */
+  parkOverloaded(operation: Operation): void;
   onFinished(operation: Operation): void;
   /** The id contains the client's estimate of the cluster's log time. */
   newCommandId(nowMs: number): Uint8Array;
@@ -65,6 +67,8 @@ export interface OperationOptions<Outcome> {
   readonly isAwaited?: boolean;
   /** The payload size, which counts towards the client's limits on pending bytes. Default: 0. */
   readonly bytes?: number;
+  /** If true, the operation does not wait behind the client's large requests. Default: false. */
+  readonly isUrgent?: boolean;
 }
 
 /** The client that runs an operation, with the timeout and the abort signal. */
@@ -88,6 +92,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   readonly bytes: number;
   readonly signal: AbortSignal | null;
   readonly isAwaited: boolean;
+  readonly isUrgent: boolean;
   /** The operation must not be sent before the `LeaderFinder` has reached this probing round. */
   heldUntilRound = 0;
   /** The sequence number of the operation within its client. Infinity for watches. */
@@ -108,6 +113,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.bytes = options.bytes ?? 0;
     this.signal = options.signal ?? null;
     this.isAwaited = options.isAwaited ?? true;
+    this.isUrgent = options.isUrgent ?? false;
     this.#promiseResolvers = options.settle;
     this.startedMs = options.host.clock.nowMs();
     this.deadlineMs = this.startedMs + options.timeoutMs;
@@ -144,6 +150,12 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.heldUntilRound = this.host.leaderFinder.probeRound + 1;
     if (this.#isClosedOrTimedOut(this.host.clock.nowMs())) this.giveUp();
     else this.host.park(this);
+  }
+
+  protected waitForCapacity(): void {
+    if (this.isUrgent) this.waitForNextRound();
+    else if (this.#isClosedOrTimedOut(this.host.clock.nowMs())) this.giveUp();
+    else this.host.parkOverloaded(this);
   }
 
   /** Fails the operation because it timed out or the client was closed. */

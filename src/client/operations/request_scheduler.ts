@@ -35,6 +35,7 @@ import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 import { formatElapsed } from "../pending/request_report.ts";
 import type { Operation, OperationHost } from "./operation.ts";
+import { OverloadPacer } from "./overload_pacer.ts";
 import { RequestQueue } from "./request_queue.ts";
 
 /**
@@ -77,6 +78,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #isCheckingHostNames = false;
   /** Admitted operations that are waiting for a node. */
   readonly #operationsAwaitingNode = new Set<Operation>();
+  /** Holds those of them that were rejected as an overload. */
+  readonly #overloadPacer = new OverloadPacer<Operation>((operation) => this.#resend(operation));
+  /** The probing round for which `#overloadPacer` has last released operations. */
+  #pacedRound = 0;
   readonly #deadlineTimer: EarliestTimer;
   #admissionQueue: RequestQueue | null = null;
   #isAdmitting = false;
@@ -180,7 +185,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     // A watch does not count towards the in-flight limits, and `settled` does not wait for it.
     if (operation.isLongLived) return operation.retry();
     operation.sequence = this.#startedCount++;
-    if (this.#queuedCount === 0 && this.#hasCapacity(operation)) {
+    const mayOvertake = operation.isUrgent && this.#admittedCount < CLIENT_REQUESTS_MAX;
+    if (mayOvertake || (this.#queuedCount === 0 && this.#hasCapacity(operation))) {
       return this.#admit(operation, operation.startedMs);
     }
     this.#admissionQueue ??= new RequestQueue(this.clock, (late) => this.#onQueueTimeout(late));
@@ -243,6 +249,17 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.leaderFinder.scheduleProbes();
   }
 
+  parkOverloaded(operation: Operation): void {
+    this.#overloadPacer.hold(operation);
+    this.park(operation);
+  }
+
+  /** If the operation cannot be sent, it stays parked until a node is available. */
+  #resend(operation: Operation): void {
+    if (this.isClosed || !this.#operationsAwaitingNode.has(operation)) return;
+    if (operation.dispatch(this.clock.nowMs())) this.#operationsAwaitingNode.delete(operation);
+  }
+
   get counts(): RequestCounts {
     const open = this.#admittedCount + this.#queuedCount;
     return { open, settled: this.#startedCount - open };
@@ -296,6 +313,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (operation.signal !== null) this.abortWatch.remove(operation.signal, operation);
     if (this.#operationsAwaitingNode.size > 0) this.#operationsAwaitingNode.delete(operation);
     if (!operation.isAdmitted) return void this.#admissionQueue?.remove(operation);
+    this.#overloadPacer.onFinished(operation);
     this.#releaseCapacity(operation.bytes);
     if (operation.isAwaited) this.processHold.leave();
   }
@@ -308,10 +326,14 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   retryWaiting(): void {
     const nowMs = this.clock.nowMs();
+    const { probeRound } = this.leaderFinder;
     for (const operation of this.#operationsAwaitingNode) {
-      if (operation.heldUntilRound > this.leaderFinder.probeRound) continue;
+      if (operation.heldUntilRound > probeRound || this.#overloadPacer.isHeld(operation)) continue;
       if (operation.dispatch(nowMs)) this.#operationsAwaitingNode.delete(operation);
     }
+    if (probeRound === this.#pacedRound) return;
+    this.#pacedRound = probeRound;
+    this.#overloadPacer.onRound();
   }
 
   onDenied(reason: string): void {

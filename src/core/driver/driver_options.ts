@@ -13,9 +13,11 @@ import type { Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
+import type { MemoryBudgets } from "../../base/runtime/memory_budgets.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
+import type { UnsentResponses } from "./requests/unsent_responses.ts";
 
 /** Limits on the resources that a single client may use. */
 export interface ClientBounds {
@@ -86,7 +88,8 @@ export interface NodeSettings extends ClientBounds {
   readonly appendBytesMax?: number;
   /**
    * The maximum size, in bytes, of the recent entries that are cached in memory for followers. With
-   * a small cache, entries for a slightly lagging follower are read from storage. Default: 32 MiB.
+   * a small cache, entries for a slightly lagging follower are read from storage. Default: 32 MiB,
+   * or a sixteenth of the memory limit if that is less.
    */
   readonly tailCacheBytesMax?: number;
   /**
@@ -114,6 +117,10 @@ export interface DriverOptions extends NodeSettings {
   readonly hardState: HardStateStore;
   readonly snapshots: SnapshotStore;
   readonly limitReports: LimitReports;
+  /** Default: only the fixed limits apply. */
+  readonly budgets?: MemoryBudgets | undefined;
+  /** Default: no response waits for memory. */
+  readonly responses?: UnsentResponses | undefined;
   readonly clusterId: ClusterId;
   /** Recorded in each snapshot. */
   readonly usesTls?: boolean;

@@ -22,6 +22,7 @@ import { WorkQueue } from "../../base/collections/work_queue.ts";
 import { OverloadedError, type RaftError, TooLargeError } from "../../base/errors.ts";
 import { MACHINE_SLICE_MS, WATCHES_BYTES_MAX, WATCHES_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
+import type { MemoryBudgets } from "../../base/runtime/memory_budgets.ts";
 import { encodeLiveMessage } from "../wire/messages/live_query_messages.ts";
 import type { NamedWatch, WatchHandle, WatchHost, WatchReader } from "./machine_watches.ts";
 
@@ -67,6 +68,7 @@ export class SharedQuery {
 /** The store that runs the queries. */
 interface QueryOwner<Query> {
   readonly resultBytesMax: number;
+  readonly budgets?: () => MemoryBudgets | undefined;
   /** Called for the first subscriber of a query. It can refuse by throwing a `RaftError`. */
   readonly createQuery: (text: string, reader: WatchReader) => Query;
   /** Called after the last subscriber of a query has left. */
@@ -153,7 +155,7 @@ export class LiveFanOut<Query extends SharedQuery> {
   /** Sets the query's `extraBytes`. Returns false, with no effect, if they exceed the memory limit. */
   reserveExtraBytes(query: Query, bytes: number): boolean {
     const totalBytes = this.#queryAndResultBytes + bytes - query.extraBytes;
-    if (totalBytes > WATCHES_BYTES_MAX) return false;
+    if (!this.#fits(totalBytes)) return false;
     this.#queryAndResultBytes = totalBytes;
     query.extraBytes = bytes;
     return true;
@@ -188,7 +190,7 @@ export class LiveFanOut<Query extends SharedQuery> {
   }
 
   #addQuery(text: string, reader: WatchReader): Query {
-    if (this.#queryAndResultBytes + text.length > WATCHES_BYTES_MAX) throw this.#overloadedError();
+    if (!this.#fits(this.#queryAndResultBytes + text.length)) throw this.#overloadedError();
     const query = this.#owner.createQuery(text, reader);
     this.queries.set(text, query);
     this.#queryAndResultBytes += text.length;
@@ -257,7 +259,14 @@ export class LiveFanOut<Query extends SharedQuery> {
       );
     }
     const totalBytes = this.#queryAndResultBytes + result.length - query.result.length;
-    return totalBytes > WATCHES_BYTES_MAX ? this.#overloadedError() : null;
+    return this.#fits(totalBytes) ? null : this.#overloadedError();
+  }
+
+  /** A total that does not grow always fits, although the budget may have shrunk. */
+  #fits(totalBytes: number): boolean {
+    if (totalBytes <= this.#queryAndResultBytes) return true;
+    return totalBytes <= WATCHES_BYTES_MAX &&
+      this.#owner.budgets?.()?.fits("liveQueries", totalBytes) !== false;
   }
 
   #overloadedError(): RaftError {

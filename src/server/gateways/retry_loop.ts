@@ -27,6 +27,7 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import { errorCodeOf } from "../node/clients/error_code.ts";
 import { ForwardedError } from "../node/clients/forwarder.ts";
+import type { UnsentResponses } from "../../core/driver/requests/unsent_responses.ts";
 
 /** Deadlines are counted in ticks, because reading the clock for every request is slow. */
 const TICK_MS = 250;
@@ -40,6 +41,8 @@ export interface ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "logTimeMs">;
   readonly forwarder: Pick<Requests, "proposeTo">;
   readonly commandIds: RequestIds;
+  /** Default: every result is delivered. */
+  readonly responses?: UnsentResponses | undefined;
   /** Null if the client may do everything. */
   readonly authorizer: Authorizer | null;
   /** The certificate name or the address, for per-client limits. */
@@ -142,6 +145,8 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   }
 
   proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
+    const lostResult = this.#access.responses?.admitResult(outcome.result);
+    if (lostResult) return this.proposalFailed(correlationId, lostResult);
     const pending = this.#succeed(correlationId);
     if (pending !== null) this.#protocol.onApplied(pending.caller, outcome, pending.attempts!);
   }

@@ -14,6 +14,7 @@
  * @module
  */
 import type { Index } from "../../base/types.ts";
+import { REQUEST_COPIES } from "../../base/runtime/memory_budgets.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
@@ -57,7 +58,6 @@ import { CloneAlarm } from "./peers/clone_alarm.ts";
 import { OwnProcess } from "./peers/own_process.ts";
 import { PeerProcesses } from "./peers/peer_processes.ts";
 import { PeerService } from "./peers/peer_service.ts";
-import { REQUEST_COPIES } from "./port/large_requests.ts";
 import { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { HandshakeWatch } from "./status/handshake_watch.ts";
 import { CatchUp } from "./status/catch_up.ts";
@@ -249,7 +249,8 @@ function createClientParts(
   const admission = new ClientAdmission({ ...deps, revocationSync });
   // A rank is the priority of a connection when the port reaches its connection limit.
   port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
-  if (store.calls !== null) port.memory.largeRequests.copies = REQUEST_COPIES.sql;
+  // A SQL request passes through two processes: the node and SQLite.
+  if (store.calls !== null) port.memory.largeRequests.copies = 2 * REQUEST_COPIES;
   // An operator ends a fork by retiring (permanently stopping) the nodes of one cluster. This
   // records the retirement, and reports it to the other cluster.
   const record = (): Promise<void> => deps.history.retireOwnCluster(deps.forkWatch.otherAddresses);

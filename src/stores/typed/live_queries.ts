@@ -23,7 +23,7 @@ import type { QueryContext, VersionContext } from "../../core/state_machine/stat
 import { decodeLiveMessage } from "../../core/wire/messages/live_query_messages.ts";
 import type { PartListener } from "./state/draft.ts";
 import { decodeUtf8OrEmpty } from "./messages.ts";
-import { ReadTracker } from "./state/read_tracker.ts";
+import { readsWithin, ReadTracker } from "./state/read_tracker.ts";
 import type { StateStore } from "./state/state_store.ts";
 
 /** How often a query that reads the clock runs again. */
@@ -63,6 +63,7 @@ export class LiveQueries implements MachineWatches {
   readonly #store: StateStore;
   readonly #runQuery: RunQuery;
   readonly #fanOut = new LiveFanOut<TypedQuery>({
+    budgets: () => this.#host.budgets,
     resultBytesMax: LIVE_RESULT_BYTES_MAX,
     createQuery: (text) => this.#addQuery(text),
     onQueryRemoved: (query) => this.#removeQuery(query),
@@ -96,6 +97,11 @@ export class LiveQueries implements MachineWatches {
 
   serveQueries(host: WatchHost): void {
     this.#host = host;
+    if (this.#fanOut.count === 0) this.#resetReadTracker();
+  }
+
+  #resetReadTracker(): void {
+    this.#readTracker = new ReadTracker(readsWithin(this.#host.budgets?.bytesMax("liveReads")));
   }
 
   open(request: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
@@ -169,7 +175,7 @@ export class LiveQueries implements MachineWatches {
       run,
       // The interruption may have stopped the tracker in the middle of an update.
       onInterrupted: () => {
-        this.#readTracker = new ReadTracker();
+        this.#resetReadTracker();
         wasInterrupted = true;
       },
     }) ?? [run(0)];

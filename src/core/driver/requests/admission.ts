@@ -31,12 +31,14 @@ import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
 import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
+import { NO_BUDGETS } from "../../../base/runtime/memory_budgets.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
 import { overdrawnError } from "../space/space_messages.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
+import { requestShapeError } from "./request_shape.ts";
 import type { SpaceAdmission } from "../space/space_admission.ts";
 import { describeUpgradeWait } from "./upgrade_advice.ts";
 
@@ -44,7 +46,7 @@ const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
 const UPGRADING = "Cannot validate the command while the state machine version is being upgraded";
 
-type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports">;
+type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports" | "budgets">;
 
 interface AdmissionParts {
   readonly leaderContact: LeaderContact;
@@ -83,12 +85,13 @@ export class AdmissionControl {
         { fix: ["split the command into smaller requests, or store large data elsewhere"] },
       );
     }
-    const { gate, consensus } = this.#options;
+    const { gate, consensus, budgets = NO_BUDGETS } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
     if (this.stuckError !== null) {
       return isLeader ? this.stuckError : this.#leaderContact.notLeader();
     }
-    const early = gate.activeVersion.isVersioned ? this.#versionNotActiveError(proposal) : null;
+    const early = requestShapeError(command, gate.store, budgets) ??
+      (gate.activeVersion.isVersioned ? this.#versionNotActiveError(proposal) : null);
     if (early !== null) return isLeader ? early : this.#leaderContact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.requiredFormat(command) > format) {

@@ -24,6 +24,11 @@ import {
 } from "../../storage/log/record.ts";
 import { EntryKind, type Index } from "../../../base/types.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
+import {
+  BOOKKEEPING_BYTES,
+  type MemoryBudgets,
+  NO_BUDGETS,
+} from "../../../base/runtime/memory_budgets.ts";
 import type { ProposalSink } from "./requests.ts";
 
 export interface Proposal {
@@ -41,6 +46,7 @@ export interface ProposalBatch {
 }
 
 export class Proposals {
+  readonly #budgets: MemoryBudgets;
   #waitingProposals: Proposal[] = [];
   /** Proposals that did not fit into an earlier batch. They are older than those in `#waitingProposals`. */
   readonly #leftoverProposals = new FairQueue<Proposal>();
@@ -56,6 +62,10 @@ export class Proposals {
   #inLogCount = 0;
   #refusedCount = 0;
   #unknownOutcomeCount = 0;
+
+  constructor(budgets: MemoryBudgets = NO_BUDGETS) {
+    this.#budgets = budgets;
+  }
 
   get readings(): ProposalReadings {
     return {
@@ -96,7 +106,9 @@ export class Proposals {
   add(proposal: Proposal): void {
     const bytes = proposal.command.length;
     // An empty queue accepts a command of any size.
+    const memoryBytes = this.#waitingBytes + BOOKKEEPING_BYTES * this.#waitingCount;
     const full = this.waitingCount >= PROPOSALS_WAITING_MAX ||
+      !this.#budgets.fits("proposals", memoryBytes) ||
       (this.#waitingBytes > 0 && this.#waitingBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     if (full) {
       this.#refusedCount += 1;

@@ -7,6 +7,9 @@
  * Queries of all consistency levels share one time slice. After the slice is used up, the remaining
  * queries wait until other events, such as heartbeats, have been processed.
  *
+ * If clients have not read enough of their responses, a large result is discarded. Its query waits,
+ * and runs again later.
+ *
  * @module
  */
 import type { Consensus } from "../../consensus/consensus.ts";
@@ -33,6 +36,13 @@ import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, HeldResponse, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
+import {
+  BOOKKEEPING_BYTES,
+  type MemoryBudgets,
+  NO_BUDGETS,
+  SMALL_MESSAGE_BYTES,
+} from "../../../base/runtime/memory_budgets.ts";
+import { requestShapeError } from "./request_shape.ts";
 import type { QuerySink } from "./requests.ts";
 import type { HandlerLimit } from "../../state_machine/handler_limit.ts";
 
@@ -46,6 +56,8 @@ export interface Query {
   readonly arrivedAtMs: number;
   /** Set if the result must wait until a hash entry covers the state from which it came. */
   readonly heldBy?: { readonly isCovered: boolean; hold(response: HeldResponse): void };
+  /** Set for a stale read, which must check the age of the state again if it has waited. */
+  maxAgeMs?: number;
 }
 
 export const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 };
@@ -63,17 +75,22 @@ const CONFIRMED_ELECTION_TIMEOUTS = 5;
  */
 const TIMED_QUERY_STRIDE = 31;
 
-type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"> & {
-  readonly consensus: Pick<Consensus, "nodeId">;
-  readonly gate:
-    & Pick<CommandGate, "beginQuery" | "needsNewerFormat" | "store">
-    & Partial<Pick<CommandGate, "handlerLimit" | "activeVersion">>;
-};
+/** How often the queries that wait for memory are checked, and how long after arrival they fail. */
+const MEMORY_CHECK_MS = 2;
+const MEMORY_WAIT_MS_MAX = 4_000;
 
-/** A query that can be served, and waits only for the next time slice. */
-interface ReadyQuery extends Query {
-  /** Set only for a stale read. */
-  readonly maxAgeMs?: number;
+type ReadsOptions =
+  & Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs" | "budgets" | "responses">
+  & {
+    readonly consensus: Pick<Consensus, "nodeId">;
+    readonly gate:
+      & Pick<CommandGate, "beginQuery" | "needsNewerFormat" | "store">
+      & Partial<Pick<CommandGate, "handlerLimit" | "activeVersion">>;
+  };
+
+/** A query whose result was discarded for lack of memory. */
+interface DeferredQuery extends Query {
+  readonly resultBytes: number;
 }
 
 /** A query that runs in several steps, with the age and index of the state when it started. */
@@ -112,7 +129,10 @@ export class Reads {
   /** Confirmed queries that wait for their read index to be applied, in index order. */
   #confirmedBatches: (QueryBatch & { readonly readIndex: Index })[] = [];
   /** Queries that can be served but did not fit into the current time slice. */
-  readonly #readyQueries = new FairQueue<ReadyQuery>();
+  readonly #readyQueries = new FairQueue<Query>();
+  readonly #deferredQueries = new FairQueue<DeferredQuery>();
+  #isMemoryCheckScheduled = false;
+  readonly #budgets: MemoryBudgets;
   /** The result bytes and the time used in the current time slice. */
   #sliceUsedBytes = 0;
   #sliceUsedMs = 0;
@@ -133,6 +153,7 @@ export class Reads {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
+    this.#budgets = options.budgets ?? NO_BUDGETS;
     this.#limit = options.gate.handlerLimit ?? null;
     // Start at a random id, so that a response from before a restart cannot match a new read.
     this.#nextReadId = options.random.uint32() * 65536 + 1;
@@ -155,7 +176,7 @@ export class Reads {
     return this.#inFlightBatch === null && this.#unconfirmedQueries.length === 0 &&
       this.#confirmedBatches.length === 0 &&
       this.#waitingStaleReads.length === 0 && this.#readyQueries.size === 0 &&
-      this.#longRead === null &&
+      this.#longRead === null && this.#deferredQueries.size === 0 &&
       this.#queuedLongReads.length === 0;
   }
 
@@ -169,14 +190,15 @@ export class Reads {
   }
 
   /** Starting watches wait in the same queues, but do not count against the limit. */
-  get #waitingMax(): number {
-    return READS_WAITING_MAX + this.watchCount;
+  #hasRoomBeside(queuedCount: number): boolean {
+    const count = queuedCount - this.watchCount;
+    return count < READS_WAITING_MAX && this.#budgets.fits("reads", BOOKKEEPING_BYTES * count);
   }
 
   add(query: Query): void {
     this.hasQueries = true;
     const { length } = this.#unconfirmedQueries;
-    if (length < this.#waitingMax) this.#unconfirmedQueries.push(query);
+    if (this.#hasRoomBeside(length)) this.#unconfirmedQueries.push(query);
     else rejectAsOverloaded(query, `${length} reads are waiting for the leader's confirmation`);
   }
 
@@ -184,7 +206,7 @@ export class Reads {
   addStale(query: Query, maxAgeMs: number): void {
     this.hasQueries = true;
     if (this.#driver.readableIndex >= 0) this.#serveOrQueueStale(query, maxAgeMs);
-    else if (this.#waitingStaleReads.length < this.#waitingMax) {
+    else if (this.#hasRoomBeside(this.#waitingStaleReads.length)) {
       this.#waitingStaleReads.push({ query, maxAgeMs });
     } else {rejectAsOverloaded(
         query,
@@ -198,8 +220,9 @@ export class Reads {
     if (readIndex <= this.#driver.readableIndex) {
       if (this.#mustWaitForTurn) this.#waitForTurn(query);
       else this.#serve(query);
-    } else if (this.#confirmedCount < this.#waitingMax) this.#addConfirmedBatch(readIndex, [query]);
-    else rejectAsOverloaded(query, `${this.#confirmedCount} reads are waiting to be served`);
+    } else if (this.#hasRoomBeside(this.#confirmedCount)) {
+      this.#addConfirmedBatch(readIndex, [query]);
+    } else rejectAsOverloaded(query, `${this.#confirmedCount} reads are waiting to be served`);
   }
 
   /** Starts a confirmation for all waiting queries. Returns the read id to pass to the core. */
@@ -272,9 +295,9 @@ export class Reads {
     return this.#limit !== null || this.#sliceUsedMs >= MACHINE_SLICE_MS;
   }
 
-  #waitForTurn(query: ReadyQuery): void {
+  #waitForTurn(query: Query): void {
     const { size } = this.#readyQueries;
-    if (size >= this.#waitingMax) {
+    if (!this.#hasRoomBeside(size)) {
       return rejectAsOverloaded(query, `${size} reads are waiting to be served`);
     }
     this.#readyQueries.addAll([query]);
@@ -283,7 +306,8 @@ export class Reads {
   }
 
   #serveOrQueueStale(query: Query, maxAgeMs: number): void {
-    if (this.#mustWaitForTurn) this.#waitForTurn({ ...query, maxAgeMs });
+    query.maxAgeMs = maxAgeMs;
+    if (this.#mustWaitForTurn) this.#waitForTurn(query);
     else this.#serveStale(query, maxAgeMs);
   }
 
@@ -373,6 +397,7 @@ export class Reads {
   failAll(error: () => RaftError): void {
     const queries = [
       ...this.#readyQueries.takeAll(),
+      ...this.#deferredQueries.takeAll(),
       ...this.#confirmedBatches.flatMap((read) => read.queries),
       ...(this.#inFlightBatch?.queries ?? []),
       ...this.#unconfirmedQueries,
@@ -418,8 +443,9 @@ export class Reads {
       if (this.#options.gate.needsNewerFormat(query.query)) {
         return rejectQuery(query, this.#parts.formatTooOldError());
       }
-      const denied = query.sink.authorizer?.queryError(query.query) ?? null;
-      if (denied !== null) return rejectQuery(query, denied);
+      const refusal = query.sink.authorizer?.queryError(query.query) ??
+        requestShapeError(query.query, this.#options.gate.store, this.#budgets);
+      if (refusal !== null) return rejectQuery(query, refusal);
       if (this.#limit !== null) return void this.#limitedBatch.push({ query, ageMs });
       const mayBlock = !this.#options.gate.store.slices.answersInParts;
       if (mayBlock && !mayRunBlocking(query)) return;
@@ -455,6 +481,13 @@ export class Reads {
 
   #respond({ query, ageMs, index }: Omit<MultiStepQuery, "work">, result: Uint8Array): void {
     this.#sliceUsedBytes += result.length;
+    const { responses } = this.#options;
+    if (result.length > SMALL_MESSAGE_BYTES && responses !== undefined) {
+      const hasWaited = "resultBytes" in query;
+      const isNext = hasWaited || this.#deferredQueries.size === 0;
+      if (!isNext || !responses.hasRoom("unsentReads")) return this.#defer(query, result.length);
+      responses.add(result.length);
+    }
     const servedBy = this.#options.consensus.nodeId;
     const outcome = { servedBy, index, ageMs, result };
     const { sink, correlationId, heldBy } = query;
@@ -463,6 +496,45 @@ export class Reads {
       send: () => sink.queryAnswered(correlationId, outcome),
       fail: () => rejectWithNoQuorum([query], "the cluster has not confirmed this node's state"),
     });
+  }
+
+  #defer(query: Query, resultBytes: number): void {
+    const { size } = this.#deferredQueries;
+    if (!this.#hasRoomBeside(size)) {
+      return rejectAsOverloaded(query, `${size} reads are waiting for memory`);
+    }
+    this.#deferredQueries.addAll([{ ...query, resultBytes }]);
+    this.#scheduleMemoryCheck();
+  }
+
+  #scheduleMemoryCheck(): void {
+    if (this.#isMemoryCheckScheduled || this.#deferredQueries.size === 0) return;
+    this.#isMemoryCheckScheduled = true;
+    this.#options.clock.setTimer(() => {
+      this.#isMemoryCheckScheduled = false;
+      this.#resumeDeferred();
+      this.#scheduleMemoryCheck();
+    }, MEMORY_CHECK_MS);
+  }
+
+  /** Resumes at most one slice of queries, because the results of more might not fit. */
+  #resumeDeferred(): void {
+    const nowMs = this.#options.clock.nowMs();
+    let bytes = 0;
+    while (this.#deferredQueries.size > 0 && bytes < READS_SERVED_BYTES_MAX) {
+      const query = this.#deferredQueries.peek();
+      const isLate = nowMs - query.arrivedAtMs >= MEMORY_WAIT_MS_MAX;
+      const hasRoom = this.#options.responses!.hasRoom("unsentReads");
+      if (!hasRoom && !isLate) break;
+      this.#deferredQueries.take();
+      if (hasRoom) {
+        bytes += query.resultBytes;
+        this.#readyQueries.addAll([query]);
+      } else rejectAsOverloaded(query, "unread responses use too much of the node's memory");
+    }
+    if (bytes === 0) return;
+    this.hasQueries = true;
+    if (!this.#isServing) this.#serveReadyLater();
   }
 
   /** No entries are applied until the multi-step query completes. */

@@ -110,6 +110,7 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       acceptsCalls: () => false,
       largeRequests: port.memory.largeRequests,
+      idleBufferBytes: port.memory.idleBufferBytes,
       errorPage: (status, reason, request) =>
         streamErrorPage(status, reason, request) ?? errorPage(status, reason),
       received: () => {
@@ -140,6 +141,10 @@ export class ApiConnection implements BufferHolder, WatchConnection {
 
   get unreadBytes(): number {
     return this.#http.unreadBytes;
+  }
+
+  get unsentBytes(): number {
+    return this.#http.unsentBytes;
   }
 
   cut(): void {
@@ -324,6 +329,7 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
       call: (request, signal) => forwarder.node.call(request, caller, { address, signal }),
       commandIds,
+      responses: this.#options.port.memory.responses,
       authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,
       connection: this,

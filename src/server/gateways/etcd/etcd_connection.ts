@@ -33,7 +33,9 @@ import { handleHttp, sendError } from "./protocols/json_gateway.ts";
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
   /** The memory limit that all connections share. */
-  readonly memory: Pick<MemoryLimit, "startChecks" | "isReached" | "largeRequests">;
+  readonly memory:
+    & Pick<MemoryLimit, "startChecks" | "isReached" | "largeRequests">
+    & Partial<Pick<MemoryLimit, "budgets" | "idleBufferBytes">>;
   /** The host names that a request without TLS may use. Null allows every name. */
   readonly knownHosts: (() => readonly string[]) | null;
 }
@@ -67,6 +69,8 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
       handler: this,
       isMemoryFull: () => memory.isReached,
       largeRequests: memory.largeRequests,
+      idleBufferBytes: memory.idleBufferBytes,
+      streamsBytesMax: memory.budgets?.bytesMax("streams"),
       received: () => {
         memory.startChecks();
         if (this.#refusal !== null) this.#armRejectedClientTimer();
@@ -91,6 +95,10 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
 
   get unreadBytes(): number {
     return this.#http.unreadBytes;
+  }
+
+  get unsentBytes(): number {
+    return this.#http.unsentBytes;
   }
 
   cut(): void {

@@ -165,6 +165,14 @@ class NodeAdapter implements EtcdNode {
     return this.#host.port.memory.heldBytes;
   }
 
+  get budgets(): EtcdNode["budgets"] {
+    return this.#host.port.memory.budgets;
+  }
+
+  get responses(): EtcdNode["responses"] {
+    return this.#host.port.memory.responses;
+  }
+
   get leaseIds(): EtcdNode["leaseIds"] {
     return this.#host.store.leaseIds;
   }

@@ -132,6 +132,10 @@ export interface HttpOptions {
   readonly isMemoryFull?: () => boolean;
   /** Admits large request bodies. Default: all are admitted at once. */
   readonly largeRequests?: LargeRequests;
+  /** The output buffer that an HTTP/1.1 connection retains between responses. Default: 64 KiB. */
+  readonly idleBufferBytes?: number | undefined;
+  /** Limits the concurrent calls of an HTTP/2 connection. Default: only their number is limited. */
+  readonly streamsBytesMax?: number | undefined;
   /**
    * While this returns false, new HTTP/2 connections are dropped before the handshake, so that gRPC
    * clients retry on another node. Default: true.
@@ -149,6 +153,8 @@ export interface HttpProtocol extends ByteStreamHandler {
   readonly heldBytes: number;
   /** The part of `heldBytes` that is unread data of streaming responses. */
   readonly unreadBytes: number;
+  /** The part of `heldBytes` that is unread data of any response. */
+  readonly unsentBytes: number;
   /** Responds to the complete requests that have arrived, and then closes the connection. */
   halfClosed(): void;
   /**

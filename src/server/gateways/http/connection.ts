@@ -100,6 +100,10 @@ export class HttpConnection implements ByteStreamHandler {
     return (this.#protocol?.unreadBytes ?? 0) + this.#stream.writeBufferedBytes;
   }
 
+  get unsentBytes(): number {
+    return (this.#protocol?.unsentBytes ?? 0) + this.#stream.writeBufferedBytes;
+  }
+
   cut(): void {
     this.#stream.destroy();
   }

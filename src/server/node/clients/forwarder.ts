@@ -38,6 +38,7 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
+import { BOOKKEEPING_BYTES, MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
@@ -97,6 +98,7 @@ interface ForwarderOptions {
 /** Handles requests locally if this node is the leader or knows no leader. */
 export class Forwarder implements LeaderRequests {
   readonly #options: ForwarderOptions;
+  readonly #budgets: MemoryBudgets;
   /** Null for anonymous clients. */
   readonly #caller: Caller | null;
   #leaderLink: LeaderLink | null = null;
@@ -107,6 +109,7 @@ export class Forwarder implements LeaderRequests {
 
   constructor(options: ForwarderOptions, caller: Caller | null) {
     this.#options = options;
+    this.#budgets = new MemoryBudgets(options.runtime.clock, options.runtime.memory);
     this.#caller = caller;
   }
 
@@ -271,7 +274,9 @@ export class Forwarder implements LeaderRequests {
         done(answer.type === "errorAnswer" ? new ForwardedError(answer) : answer),
       failed: (failure) => done(failureError(link.leader, failure)),
     };
-    const isFull = this.#heldBytes > 0 && this.#heldBytes + bytes > PROPOSALS_WAITING_BYTES_MAX;
+    const memoryBytes = this.#heldBytes + BOOKKEEPING_BYTES * link.pendingCount;
+    const isFull = !this.#budgets.fits("forwarded", memoryBytes) ||
+      (this.#heldBytes > 0 && this.#heldBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     this.#heldBytes += bytes;
     link.pendingCount += 1;
     if (isFull || !link.connection.send(request)) {

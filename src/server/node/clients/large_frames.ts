@@ -100,6 +100,14 @@ export class LargeFrames {
     return chunk.subarray(discarded.length);
   }
 
+  /** Admits a request whose frame is complete. Returns the reason for its rejection, or null. */
+  admit(correlationId: number, bytes: number): string | null {
+    const request = this.#admitted.get(correlationId) ?? this.#largeRequests.admit(bytes);
+    if (typeof request === "string") return request;
+    this.#admitted.set(correlationId, request);
+    return null;
+  }
+
   release(correlationId: number): void {
     this.#admitted.get(correlationId)?.release();
     this.#admitted.delete(correlationId);

@@ -1,38 +1,33 @@
 /**
- * Decides when a node has memory for a large request. All ports of the node share one instance.
+ * Decides when a node has memory for a request that is not small. All ports of the node share one
+ * instance. A request is _medium_ up to `LARGE_BODY_BYTES`, and _large_ beyond it.
  *
  * A request on its own HTTP/1.1 connection _waits_, while its body stays in the client's socket. A
  * connection that several requests share is never paused, because lock renewals use it. A request
  * on such a connection is rejected as an overload instead.
  *
  * A request starts if its copies fit outside the reserve, together with those of the running
- * requests. The oldest request starts in any case, and so do several that together are no larger than
- * one log entry. A request without progress is _stalled_, and no longer counts as running: its client
- * may be slow, or it may wait for an open transaction whose next request waits here.
+ * requests. Even without free memory, the oldest request of each class starts, and so do several
+ * that together are within the allowance of their class. A request without progress is _stalled_,
+ * and no longer counts as running: its client may be slow, or it may wait for an open transaction
+ * whose next request waits here.
  *
  * @module
  */
 import { ENTRY_BYTES_MAX, WORK_RESERVE } from "../../../base/limits.ts";
 import type { Clock, MemoryGauge, TimerHandle } from "../../../base/runtime/runtime.ts";
 import { spareMemoryBytes } from "../../../base/runtime/spare_memory.ts";
+import { MemoryBudgets, REQUEST_COPIES } from "../../../base/runtime/memory_budgets.ts";
 import { formatSize } from "../../../core/config/units.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { GarbageCollector } from "../garbage_collector.ts";
 
-/** A request needs admission after it has sent this much. Each further such amount is progress. */
+/** A request is large after it has sent this much. Each further such amount is progress. */
 export const LARGE_BODY_BYTES: number = 128 * 1024;
-
-/**
- * The peak memory of a request, as a multiple of its size. A SQL request is also parsed, sent to
- * SQLite, and read back as pages.
- */
-export const REQUEST_COPIES = { command: 5, sql: 12 };
 
 const STALL_MS = 1_000;
 /** After this time, only the end of a body is progress. A slow upload needs its copies only then. */
 const SLOW_UPLOAD_MS = 4_000;
-/** If the stalled requests hold this share of the limit, even the oldest request must fit. */
-const STALLED_SHARE_MAX = 1 / 16;
 const CHECK_MS = 50;
 const WAIT_MS_MAX = 30_000;
 
@@ -45,10 +40,23 @@ export interface LargeRequest {
   release(): void;
 }
 
+type SizeClass = "medium" | "large";
+
+/** The sums over all entries. */
+interface Tally {
+  readonly runningBytes: Record<SizeClass, number>;
+  /** The oldest entry of each class that runs or waits. */
+  readonly oldest: Partial<Record<SizeClass, Entry>>;
+  stalledBytes: number;
+}
+
 interface Entry {
   readonly bytes: number;
+  readonly sizeClass: SizeClass;
   /** The received bytes at the latest progress. */
   receivedBytes: number;
+  /** The part of the body that is in memory while the request waits. */
+  readonly waitingBytes: number;
   /** The time of the arrival, of the start, or of the latest progress. */
   atMs: number;
   /** The time of the first progress. */
@@ -57,48 +65,77 @@ interface Entry {
   endWait: ((rejection: string | null) => void) | null;
 }
 
+/** A body counts as medium until more has arrived, because announcing a size costs a client nothing. */
+export function bytesToAdmit(expectedBytes: number, receivedBytes: number): number {
+  const isLarge = receivedBytes > LARGE_BODY_BYTES;
+  return isLarge ? expectedBytes : Math.min(expectedBytes, LARGE_BODY_BYTES);
+}
+
+const UNTRACKED: LargeRequest = { received: () => {}, release: () => {} };
+
 export class LargeRequests {
   /** The node sets these two fields when it starts. */
-  copies: number = REQUEST_COPIES.command;
+  copies: number = REQUEST_COPIES;
   collector: Pick<GarbageCollector, "collect"> | null = null;
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   readonly #memory: MemoryGauge | undefined;
   /** In order of arrival. */
   readonly #entries = new Set<Entry>();
+  readonly #budgets: MemoryBudgets;
+  /** The size of all entries. */
+  #totalBytes = 0;
+  #waitingBytes = 0;
   #timer: TimerHandle | null = null;
 
   constructor(clock: Clock, reports: LimitReports, memory: MemoryGauge | undefined) {
     this.#clock = clock;
     this.#reports = reports;
     this.#memory = memory;
+    this.#budgets = new MemoryBudgets(clock, memory);
   }
 
   /** Starts a request that cannot wait, or returns the reason for its rejection. */
   admit(bytes: number): LargeRequest | string {
-    const entry: Entry = { bytes, receivedBytes: 0, atMs: this.#clock.nowMs(), endWait: null };
-    return this.#mayStart(entry) ? this.#add(entry) : this.#reject(entry);
+    if (this.#memory === undefined) return UNTRACKED;
+    const entry = this.#createEntry(bytes, 0);
+    return this.#mayStartNow(entry) ? this.#add(entry) : this.#reject(entry);
   }
 
   /**
    * Starts a request if possible. Otherwise `isWaiting` is true, and `endWait` is called later,
-   * unless the request is released first.
+   * unless the request is released first. Returns the reason for a rejection if the node has no
+   * memory for the `waitingBytes` that have already arrived.
    */
   enqueue(
     bytes: number,
+    waitingBytes: number,
     endWait: (rejection: string | null) => void,
-  ): { readonly request: LargeRequest; readonly isWaiting: boolean } {
-    const entry: Entry = { bytes, receivedBytes: 0, atMs: this.#clock.nowMs(), endWait: null };
-    const isWaiting = !this.#mayStart(entry);
+  ): { readonly request: LargeRequest; readonly isWaiting: boolean } | string {
+    const entry = this.#createEntry(bytes, waitingBytes);
+    const isWaiting = !this.#mayStartNow(entry);
     if (isWaiting) {
+      if (!this.#budgets.fits("waitingBodies", this.#waitingBytes + waitingBytes)) {
+        return this.#reject(entry);
+      }
       entry.endWait = endWait;
+      this.#waitingBytes += waitingBytes;
       this.#scheduleCheck(CHECK_MS);
     }
     return { request: this.#add(entry), isWaiting };
   }
 
+  #createEntry(bytes: number, waitingBytes: number): Entry {
+    const sizeClass = bytes > LARGE_BODY_BYTES ? "large" : "medium";
+    // A medium request reports no progress, so it counts as completely received.
+    const receivedBytes = sizeClass === "medium" ? bytes : 0;
+    const atMs = this.#clock.nowMs();
+    return { bytes, sizeClass, receivedBytes, waitingBytes, atMs, endWait: null };
+  }
+
   #add(entry: Entry): LargeRequest {
     this.#entries.add(entry);
+    this.#totalBytes += entry.bytes;
     return {
       received: (bytes) => {
         if (bytes - entry.receivedBytes < LARGE_BODY_BYTES) return;
@@ -110,32 +147,53 @@ export class LargeRequests {
         if (!isSlow || isEnding) entry.atMs = nowMs;
       },
       release: () => {
-        if (this.#entries.delete(entry) && this.#timer !== null) this.#scheduleCheck(0);
+        if (this.#remove(entry) && this.#timer !== null) this.#scheduleCheck(0);
       },
     };
   }
 
-  #mayStart(entry: Entry): boolean {
-    const reading = this.#memory?.read();
-    if (!reading) return true;
+  #remove(entry: Entry): boolean {
+    if (!this.#entries.delete(entry)) return false;
+    this.#totalBytes -= entry.bytes;
+    if (entry.endWait !== null) this.#waitingBytes -= entry.waitingBytes;
+    return true;
+  }
+
+  #mayStartNow(entry: Entry): boolean {
+    // This common case needs neither the gauge nor a pass over the entries.
+    if (this.#totalBytes + entry.bytes <= this.#allowanceBytes("medium")) return true;
+    return this.#mayStart(entry, this.#tally());
+  }
+
+  #allowanceBytes(sizeClass: SizeClass): number {
+    if (sizeClass === "large") return ENTRY_BYTES_MAX;
+    return this.#budgets.bytesMax("mediumRequests") / this.copies;
+  }
+
+  #tally(): Tally {
     const nowMs = this.#clock.nowMs();
-    let runningBytes = entry.bytes;
-    let stalledBytes = 0;
-    let oldest: Entry | undefined;
-    for (const other of this.#entries) {
-      const hasStarted = other.endWait === null;
-      if (hasStarted && nowMs - other.atMs >= STALL_MS) stalledBytes += other.receivedBytes;
+    const tally: Tally = { runningBytes: { medium: 0, large: 0 }, oldest: {}, stalledBytes: 0 };
+    for (const entry of this.#entries) {
+      const hasStarted = entry.endWait === null;
+      if (hasStarted && nowMs - entry.atMs >= STALL_MS) tally.stalledBytes += entry.receivedBytes;
       else {
-        oldest ??= other;
-        if (hasStarted) runningBytes += other.bytes;
+        tally.oldest[entry.sizeClass] ??= entry;
+        if (hasStarted) tally.runningBytes[entry.sizeClass] += entry.bytes;
       }
     }
-    if (this.copies * runningBytes <= spareMemoryBytes(reading, WORK_RESERVE)) return true;
+    return tally;
+  }
+
+  #mayStart(entry: Entry, { runningBytes, oldest, stalledBytes }: Tally): boolean {
+    const { bytes, sizeClass } = entry;
+    const peakBytes = this.copies * (runningBytes.medium + runningBytes.large + bytes);
+    const fitsInMemory = peakBytes <= spareMemoryBytes(this.#memory?.read(), WORK_RESERVE);
+    if (fitsInMemory && peakBytes <= this.#budgets.bytesMax("requests")) return true;
     // Earlier requests have left their copies as garbage.
-    this.collector?.collect();
-    const isOldest = (oldest ?? entry) === entry;
-    const areLikeOne = runningBytes <= ENTRY_BYTES_MAX;
-    return (isOldest || areLikeOne) && stalledBytes < STALLED_SHARE_MAX * reading.limitBytes;
+    if (!fitsInMemory) this.collector?.collect();
+    const isOldest = (oldest[sizeClass] ?? entry) === entry;
+    const isAllowed = runningBytes[sizeClass] + bytes <= this.#allowanceBytes(sizeClass);
+    return (isOldest || isAllowed) && stalledBytes < this.#budgets.bytesMax("stalledRequests");
   }
 
   #scheduleCheck(delayMs: number): void {
@@ -147,24 +205,27 @@ export class LargeRequests {
   #checkWaiting(): void {
     this.#timer = null;
     const nowMs = this.#clock.nowMs();
+    const tally = this.#tally();
     for (const entry of this.#entries) {
       const { endWait } = entry;
       if (endWait === null) continue;
-      if (this.#mayStart(entry)) {
+      if (this.#mayStart(entry, tally)) {
+        tally.runningBytes[entry.sizeClass] += entry.bytes;
+        this.#waitingBytes -= entry.waitingBytes;
         entry.endWait = null;
         entry.atMs = nowMs;
         endWait(null);
       } else if (nowMs - entry.atMs >= WAIT_MS_MAX) {
-        this.#entries.delete(entry);
+        this.#remove(entry);
         endWait(this.#reject(entry));
       } else this.#scheduleCheck(CHECK_MS);
     }
   }
 
   #reject({ bytes }: Entry): string {
-    const limit = formatSize(this.#memory?.read()?.limitBytes ?? 0);
+    const limit = formatSize(this.#budgets.limitBytes);
     const reason = `A request of ${formatSize(bytes)} does not fit within the node's memory ` +
-      `limit of ${limit} while other large requests are running`;
+      `limit of ${limit} while other requests are running`;
     this.#reports.reportRejection("memory", { client: "", reason, fix: FIX });
     return `${reason}: ${FIX}`;
   }

@@ -11,6 +11,7 @@
 import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
+import { MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
@@ -98,6 +99,7 @@ export class Scheduler {
   #wakePauser: () => void = () => {};
   /** The size of the results that wait in the committer. */
   #heldReplyBytes = 0;
+  readonly #budgets: MemoryBudgets;
   /** The unreported writes whose calls have already failed. They must never be replicated. */
   readonly #withdrawnTasks = new Set<Task>();
   /** Each function passes a reply to the committer. The reply has seen an unreported commit. */
@@ -113,6 +115,7 @@ export class Scheduler {
 
   constructor(parts: ServiceParts, owner: SchedulerOwner) {
     this.#parts = parts;
+    this.#budgets = new MemoryBudgets(parts.host.clock, parts.host.memory);
     this.#owner = owner;
     this.#firstDataVersion = parts.host.random.uint32();
     this.streams = new Streams(parts.host.random);
@@ -171,7 +174,8 @@ export class Scheduler {
       this.#startJobs(skippedWrites, true, pickWriter);
       if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
     }
-    if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
+    const heldBytesMax = Math.min(CALLS_PENDING_BYTES_MAX, this.#budgets.bytesMax("heldReplies"));
+    if (this.#heldReplyBytes >= heldBytesMax) return;
     const pickReader = ({ call }: Job): Worker | null => pool.pickReader(call);
     const prefersLoneReads = loneReads.size > 0 && !pool.defersLoneRead;
     if (prefersLoneReads) this.#startJobs(loneReads, false, pickReader);

@@ -13,6 +13,14 @@ type DependentQueries<Query> = Query | Set<Query>;
 
 type ReadersByKey<Query> = Map<unknown, DependentQueries<Query>>;
 
+/** The approximate memory for tracking one read. */
+const READ_BYTES = 256;
+
+/** Returns the number of reads that a tracker may hold in the given memory. */
+export function readsWithin(bytes: number = Infinity): number {
+  return Math.min(LIVE_READS_MAX, Math.floor(bytes / READ_BYTES));
+}
+
 export class ReadTracker<Query extends object> {
   readonly #queriesByContainer: Record<ContainerAspect, Map<Container, ReadersByKey<Query>>> = {
     value: new Map(),

@@ -16,6 +16,7 @@ import { decodeNotification } from "../../../../src/server/gateways/etcd/cluster
 import type { WatchHandle } from "../../../../src/core/state_machine/machine_watches.ts";
 import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
 import { ENTRY_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { NO_BUDGETS } from "../../../../src/base/runtime/memory_budgets.ts";
 import {
   decodeKvResult,
   encodeKvCommand,
@@ -44,6 +45,7 @@ export class StoreClient implements EtcdClient {
     const { store } = replica;
     this.node = {
       nodeId: 1,
+      budgets: NO_BUDGETS,
       leader: null,
       status: () => {
         throw new Error("nobody asks for it");

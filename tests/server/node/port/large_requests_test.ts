@@ -6,12 +6,13 @@ import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import { FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
-import { LargeRequests, REQUEST_COPIES } from "../../../../src/server/node/port/large_requests.ts";
+import { LargeRequests } from "../../../../src/server/node/port/large_requests.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
 import { Http1Peer, post } from "../../gateways/http/http1_peer.ts";
 import { callHeaders, frameOf, Http2Peer, messageOf } from "../../gateways/http/http2_peer.ts";
 import { ServiceWorld } from "../clients/client_service_world.ts";
+import { REQUEST_COPIES } from "../../../../src/base/runtime/memory_budgets.ts";
 
 /** The size of a file of 8 MiB in a SQL request. */
 const UPLOAD_BYTES = 11 * MIB;
@@ -22,11 +23,13 @@ function sqlNode(limitMib = 256, usedMib = 60) {
   memory.liveBytes = () => usedMib * MIB;
   const reports = new LimitReports(clock, silentLogger);
   const largeRequests = new LargeRequests(clock, reports, memory);
-  largeRequests.copies = REQUEST_COPIES.sql;
+  largeRequests.copies = 2 * REQUEST_COPIES;
   const enqueue = (bytes = UPLOAD_BYTES) => {
-    const { request, isWaiting } = largeRequests.enqueue(bytes, (rejection) => {
+    const admission = largeRequests.enqueue(bytes, 0, (rejection) => {
       sent.state = rejection === null ? "running" : "rejected";
     });
+    assert.ok(typeof admission !== "string");
+    const { request, isWaiting } = admission;
     const sent = { ...request, state: isWaiting ? "waiting" : "running" };
     return sent;
   };

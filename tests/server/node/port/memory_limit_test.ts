@@ -19,6 +19,7 @@ describe("MemoryLimit", () => {
       const holder: BufferHolder = {
         clientName,
         heldBytes: tenths * TENTH,
+        unsentBytes: 0,
         cut: () => {
           limit.delete(holder);
           names.push(`${clientName} ${tenths}`);

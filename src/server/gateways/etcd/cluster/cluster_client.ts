@@ -87,7 +87,8 @@ export class ClusterClient implements EtcdClient {
     this.#connection = options.connection;
     this.#requests = requests;
     const commandIds = new RequestIds(options.random);
-    const access = { clock: node.clock, requests, forwarder, commandIds, authorizer, clientName };
+    const { clock, responses } = node;
+    const access = { clock, requests, forwarder, commandIds, responses, authorizer, clientName };
     this.#retryLoop = new RetryLoop<ResultSink>(access, {
       timeoutMs: TIMEOUT_MS,
       waitsIfTooStale: true,

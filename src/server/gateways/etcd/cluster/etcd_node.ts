@@ -7,6 +7,8 @@ import type { Requests } from "../../../../core/driver/requests/requests.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { LeaseIds } from "../../../../core/state_machine/lease_ids.ts";
 import type { Index, Term } from "../../../../base/types.ts";
+import type { MemoryBudgets } from "../../../../base/runtime/memory_budgets.ts";
+import type { UnsentResponses } from "../../../../core/driver/requests/unsent_responses.ts";
 
 export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status"> {
   readonly clock: Clock;
@@ -25,6 +27,8 @@ export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status">
   readonly missedBytesMax?: number | undefined;
   /** The memory in use for all client connections. */
   readonly heldBytes: number;
+  readonly budgets: MemoryBudgets;
+  readonly responses?: UnsentResponses | undefined;
   /** The maximum size of a command. */
   readonly maxRequestBytes: number;
   readonly leaseIds: LeaseIds;

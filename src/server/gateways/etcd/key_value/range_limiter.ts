@@ -139,13 +139,14 @@ export class RangeLimiter {
   }
 
   async #untilResponsesDrain(): Promise<void> {
-    const { clock } = this.#node;
+    const { clock, budgets } = this.#node;
+    const heldBytesMax = Math.min(RANGES_HELD_BYTES_MAX, budgets.bytesMax("unsentReads"));
     for (;;) {
       const { heldBytes } = this.#node;
       const isRead = heldBytes <= this.#lastUnreadBytes - READ_BYTES;
       if (isRead) this.#idleChecks = 0;
       if (isRead || heldBytes > this.#lastUnreadBytes) this.#lastUnreadBytes = heldBytes;
-      if (heldBytes <= RANGES_HELD_BYTES_MAX || this.#idleChecks >= IDLE_CHECKS_MAX) return;
+      if (heldBytes <= heldBytesMax || this.#idleChecks >= IDLE_CHECKS_MAX) return;
       this.#idleChecks += 1;
       await new Promise<void>((resolve) => void clock.setTimer(resolve, CHECK_MS));
     }

@@ -43,6 +43,9 @@ const NO_BYTES: KvEntry["value"] = new Uint8Array(0);
 /** The bytes of the range responses that are being assembled, per client and per node. */
 const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
 
+/** The bytes of the first pages of those ranges, and of the ranges that wait for their turn. */
+const firstPageBytes = new WeakMap<EtcdNode, number>();
+
 /**
  * Reads the rest of a range, given its `first` page. Clients that read the same range concurrently
  * share the result.
@@ -58,8 +61,25 @@ export async function readWholeRange(
   first: KvRangeResult,
   mustNotYield: boolean,
 ): Promise<FoundRange> {
+  if (!first.more || (range.limit > 0 && first.entries.length >= range.limit)) return first;
+  const { node } = client;
+  const earlierBytes = firstPageBytes.get(node) ?? 0;
+  if (!node.budgets.fits("waitingRanges", earlierBytes)) throw etcdError("tooManyRequests");
+  const bytes = bytesOfPage(first);
+  firstPageBytes.set(node, earlierBytes + bytes);
+  try {
+    return await readRest(client, range, { first, mustNotYield });
+  } finally {
+    firstPageBytes.set(node, firstPageBytes.get(node)! - bytes);
+  }
+}
+
+async function readRest(
+  client: EtcdClient,
+  range: KvRange,
+  { first, mustNotYield }: { readonly first: KvRangeResult; readonly mustNotYield: boolean },
+): Promise<FoundRange> {
   const { limit, order } = range;
-  if (!first.more || (limit > 0 && first.entries.length >= limit)) return first;
   const revision = range.revision === 0 ? first.revision : range.revision;
   const isBackwards = order.descending && (limit === 0 || limit > BACKWARDS_MAX);
   const isSorted = order.by === "key" && !isBackwards;
@@ -112,6 +132,8 @@ async function readPages(
   let lastEntry = first.entries.at(-1);
   let keyCount = first.entries.length;
   let bytes = 0;
+  const { budgets } = client.node;
+  const bytesMax = Math.min(ETCD_RANGE_BYTES_MAX, budgets.bytesMax("ranges"));
   try {
     while (more && (range.limit === 0 || keyCount < range.limit)) {
       // Local queries complete immediately, so this loop would starve other requests without
@@ -122,12 +144,15 @@ async function readPages(
       lastEntry = found.entries.at(-1) ?? lastEntry;
       keyCount += found.entries.length;
       ({ more } = found);
-      const pageBytes = found.entries.reduce((sum, entry) => sum + responseBytes(entry), 0);
+      const pageBytes = bytesOfPage(found);
       bytes += pageBytes;
       const clientBytes = adjustGatheredBytes(client, pageBytes);
       const nodeBytes = adjustGatheredBytes(client.node, pageBytes);
-      if (bytes > ETCD_RANGE_BYTES_MAX) throw tooLargeError();
-      if (clientBytes > ETCD_RANGE_BYTES_MAX || nodeBytes > CLIENTS_HELD_BYTES_MAX) {
+      if (bytes > bytesMax) throw tooLargeError(`${bytesMax} bytes`);
+      const hasMemory = budgets.fits("ranges", nodeBytes);
+      const isOnlyRange = bytes === nodeBytes;
+      if (!hasMemory && isOnlyRange) throw tooLargeError("the node's free memory");
+      if (!hasMemory || clientBytes > ETCD_RANGE_BYTES_MAX || nodeBytes > CLIENTS_HELD_BYTES_MAX) {
         throw etcdError("tooManyRequests");
       }
     }
@@ -188,6 +213,10 @@ async function encodePages(
   return new EncodedItems(chunks);
 }
 
+function bytesOfPage({ entries }: KvRangeResult): number {
+  return entries.reduce((sum, entry) => sum + responseBytes(entry), 0);
+}
+
 function adjustGatheredBytes(owner: EtcdClient | EtcdNode, bytes: number): number {
   const all = (gathered.get(owner) ?? 0) + bytes;
   gathered.set(owner, all);
@@ -200,10 +229,9 @@ function remainingKeyRange({ keys, order }: KvRange, last: KvEntry | undefined):
   return { key: endOfRange(singleKeyRange(last.key))!, end: keys.end };
 }
 
-function tooLargeError(): EtcdError {
+function tooLargeError(limit: string): EtcdError {
   return new EtcdError(
     GRPC_STATUS.resourceExhausted,
-    `etcdserver: the response exceeds ${ETCD_RANGE_BYTES_MAX} bytes: set a limit to read fewer ` +
-      "keys at a time",
+    `etcdserver: the response exceeds ${limit}: set a limit to read fewer keys at a time`,
   );
 }

@@ -24,6 +24,7 @@ export class CatchUpBudget {
   reserve(bytes: number): boolean {
     const total = (reservedBytes.get(this.#node) ?? 0) + bytes;
     if (total > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
+    if (!this.#node.budgets.fits("watchBatches", total)) return false;
     reservedBytes.set(this.#node, total);
     this.#reservedBytes += bytes;
     return true;

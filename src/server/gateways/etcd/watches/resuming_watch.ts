@@ -144,7 +144,8 @@ export class ResumingWatch implements WatchListener {
     this.#deliver(revision, changes);
     // The revision is too large for any client. Report it as compacted, so that the client reads
     // the current state instead.
-    if (this.#bufferedBytes > WATCHED_REVISION_BYTES_MAX) {
+    const bytesMax = this.#client.node.budgets.bytesMax("watchBatches");
+    if (this.#bufferedBytes > Math.min(WATCHED_REVISION_BYTES_MAX, bytesMax)) {
       this.#endAsCompacted(this.#bufferedChanges[0]!.revision + 1);
     }
   }

@@ -3,7 +3,7 @@
  *
  * Pipelined requests are buffered. If they exceed the buffer limit, the connection closes after the
  * current response, as the standard allows. If the client does not read its responses, no further
- * requests are processed. A large body is read only while the node has memory for it.
+ * requests are processed. A body that is not small is read only while the node has memory for it.
  *
  * @module
  */
@@ -15,8 +15,9 @@ import {
   WATCH_UNREAD_BYTES_MAX,
 } from "../../../../base/limits.ts";
 import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";
 import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
-import { LARGE_BODY_BYTES, type LargeRequest } from "../../../node/port/large_requests.ts";
+import { bytesToAdmit, type LargeRequest } from "../../../node/port/large_requests.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
@@ -48,7 +49,8 @@ const UNREADABLE: RequestHead = {
 };
 
 export interface Http1Options
-  extends Pick<HttpOptions, "clock" | "closed" | "errorPage" | "largeRequests"> {
+  extends
+    Pick<HttpOptions, "clock" | "closed" | "errorPage" | "largeRequests" | "idleBufferBytes"> {
   readonly handler: { http(exchange: Http1Exchange): void };
   /** Limits the request line and headers. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
@@ -56,7 +58,7 @@ export interface Http1Options
 
 export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly client: HttpClient;
-  readonly builder: ByteBuilder = new ByteBuilder();
+  readonly builder: ByteBuilder;
   readonly #stream: ByteStream;
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
@@ -69,7 +71,11 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   /** The received size of the current request's body. */
   #bodyBytes = 0;
   #largeRequest: LargeRequest | null = null;
+  /** The size with which `#largeRequest` was admitted. */
+  #admittedBytes = 0;
   #isAwaitingMemory = false;
+  /** The part of the body that waits for memory. The exchange would copy it. */
+  #waitingPart: Uint8Array | null = null;
   #isReading = false;
   #isWriteBufferFull = false;
   #isStopping = false;
@@ -84,6 +90,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   constructor(stream: ByteStream, options: Http1Options) {
     this.#stream = stream;
     this.#options = options;
+    this.builder = new ByteBuilder(options.idleBufferBytes);
     this.#reader = new RequestReader(options.headBytesMax);
     const { remoteAddress, certificate = null } = stream;
     this.client = { remoteAddress, certificate };
@@ -118,6 +125,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   /** Usually 0, because responses go directly to the socket, whose buffer is counted separately. */
   get unreadBytes(): number {
     return this.builder.length;
+  }
+
+  get unsentBytes(): number {
+    return this.unreadBytes;
   }
 
   data(chunk: Uint8Array): void {
@@ -211,7 +222,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
         !this.#isClosed && !this.#isWriteBufferFull && !this.#isAwaitingMemory &&
         !(this.#isRequestComplete && this.#exchange !== null)
       ) {
-        const part = this.#reader.next();
+        const part = this.#waitingPart ?? this.#reader.next();
+        this.#waitingPart = null;
         if (part === null) break;
         this.#onPart(part);
       }
@@ -235,11 +247,17 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       this.#exchange!.onRequestEnd();
       if (this.#exchange!.state === "finished") this.#exchange = null;
     } else if (part instanceof Uint8Array) {
-      this.#exchange!.onBodyData(part);
-      this.#bodyBytes += part.length;
-      if (this.#bodyBytes > LARGE_BODY_BYTES) this.#onLargeBody(this.#exchange!);
+      const exchange = this.#exchange!;
+      const receivedBytes = this.#bodyBytes + part.length;
+      if (receivedBytes > SMALL_MESSAGE_BYTES) this.#admitBody(exchange, receivedBytes);
+      if (this.#isAwaitingMemory) this.#waitingPart = part;
+      else {
+        this.#bodyBytes = receivedBytes;
+        exchange.onBodyData(part);
+      }
     } else {
       this.#bodyBytes = 0;
+      this.#admittedBytes = 0;
       this.#isRequestComplete = false;
       this.#exchange = new Http1Exchange(this, part);
       if (part.expectsContinue) this.#stream.write(CONTINUE);
@@ -247,20 +265,24 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
   }
 
-  #onLargeBody(exchange: Http1Exchange): void {
-    if (this.#largeRequest !== null) return this.#largeRequest.received(this.#bodyBytes);
+  #admitBody(exchange: Http1Exchange, receivedBytes: number): void {
     const { largeRequests } = this.#options;
     // After the response, the rest of the body is discarded.
     if (largeRequests === undefined || exchange.state === "finished") return;
     // A chunked body has no announced size.
-    const bytes = Number(exchange.header("content-length")) || VALUE_BYTES_MAX;
-    const { request, isWaiting } = largeRequests.enqueue(bytes, (rejection) => {
+    const expectedBytes = Number(exchange.header("content-length")) || VALUE_BYTES_MAX;
+    const bytes = bytesToAdmit(expectedBytes, receivedBytes);
+    if (bytes <= this.#admittedBytes) return this.#largeRequest?.received(receivedBytes);
+    this.#releaseLargeRequest();
+    this.#admittedBytes = bytes;
+    const admission = largeRequests.enqueue(bytes, receivedBytes, (rejection) => {
       if (rejection !== null) exchange.refuse(rejection);
       this.#endMemoryWait();
     });
-    this.#largeRequest = request;
-    this.#isAwaitingMemory = isWaiting;
-    if (isWaiting) this.#stream.pause();
+    if (typeof admission === "string") return exchange.refuse(admission);
+    this.#largeRequest = admission.request;
+    this.#isAwaitingMemory = admission.isWaiting;
+    if (admission.isWaiting) this.#stream.pause();
   }
 
   #releaseLargeRequest(): void {

@@ -27,8 +27,9 @@ import {
   UNREAD_MS_MAX,
 } from "../../../../base/limits.ts";
 import type { LimitName } from "../../../../core/observability/limit_reports.ts";
-import { LARGE_BODY_BYTES } from "../../../node/port/large_requests.ts";
+import { bytesToAdmit, LARGE_BODY_BYTES } from "../../../node/port/large_requests.ts";
 import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { HALF_CLOSED } from "../exchange.ts";
 import { GRPC_STATUS } from "../grpc_status.ts";
@@ -90,6 +91,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
   readonly #flow: FlowControl<Http2Stream>;
+  /** A client delays further calls by itself. */
+  readonly #streamsMax: number;
   #prefaceBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
@@ -117,6 +120,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#deadlines = new StreamDeadlines(clock, this.#streams);
     this.#idleLimitExceededAtMs = clock.nowMs();
     this.#handshakeOrStopTimer = clock.setTimer(() => this.#checkHandshake(), HANDSHAKE_TIMEOUT_MS);
+    const { streamsBytesMax = Infinity } = options;
+    this.#streamsMax = Math.min(CLIENT_REQUESTS_MAX, Math.ceil(streamsBytesMax / STREAM_BYTES));
     this.#sendSettings();
     this.#flow = new FlowControl(this.sender, this.#streams, (refused, reason) => {
       this.#reportLimitExceeded("bytes_in_flight", reason);
@@ -143,6 +148,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (!stream.isResponseFinished) bytes += stream.queuedBytes;
     }
     return bytes;
+  }
+
+  get unsentBytes(): number {
+    return this.sender.heldBytes;
   }
 
   data(chunk: Uint8Array): void {
@@ -241,7 +250,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #sendSettings(): void {
     const settings = [
-      [Setting.maxConcurrentStreams, CLIENT_REQUESTS_MAX],
+      [Setting.maxConcurrentStreams, this.#streamsMax],
       [Setting.initialWindowSize, FIRST_WINDOW_BYTES],
       [Setting.maxHeaderListSize, HTTP_HEADERS_BYTES_MAX],
     ] as const;
@@ -321,20 +330,24 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#flow.countBuffered(stream, bodyBytes);
     if (isEnd) this.#flow.passLargeWindow(stream);
     else this.#flow.replenishWindow(stream);
+    if (bodyBytes > 0 && stream.heldBytes > SMALL_MESSAGE_BYTES) this.#admitBody(stream);
     if (bodyBytes > 0 && !stream.isResponseFinished) {
       stream.onBodyData(frame.bytes, frame.start, frame.end);
     }
     if (isEnd) this.#requestEnded(stream);
-    else if (stream.heldBytes > LARGE_BODY_BYTES) this.#onLargeBody(stream);
   }
 
-  #onLargeBody(stream: Http2Stream): void {
-    if (stream.largeRequest !== null) return stream.largeRequest.received(stream.heldBytes);
+  #admitBody(stream: Http2Stream): void {
     const { largeRequests } = this.#options;
-    const bytes = stream.expectedBytes;
-    if (largeRequests === undefined || stream.isResponseFinished || bytes <= LARGE_BODY_BYTES) {
-      return;
-    }
+    if (largeRequests === undefined || stream.isResponseFinished) return;
+    // The size of a gRPC message is unknown until the stream has read its first frame.
+    const expectedBytes = stream.expectedBytes || Math.min(stream.heldBytes, LARGE_BODY_BYTES);
+    const bytes = bytesToAdmit(expectedBytes, stream.heldBytes);
+    // A stream of lease renewals must not end because several of them have arrived together.
+    if (stream.isLongLived && bytes <= LARGE_BODY_BYTES) return;
+    if (bytes <= stream.admittedBytes) return stream.largeRequest?.received(stream.heldBytes);
+    stream.largeRequest?.release();
+    stream.admittedBytes = bytes;
     const admitted = largeRequests.admit(bytes);
     if (typeof admitted === "string") stream.refuse(GRPC_STATUS.resourceExhausted, admitted);
     else stream.largeRequest = admitted;
@@ -396,7 +409,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#lastStreamId = id;
     if (headers.isTruncated) return this.#refuseHeaders(id, isEnd, headers);
     if (head === null) return this.#resetStream(id, ErrorCode.protocol);
-    if (this.#streams.size >= CLIENT_REQUESTS_MAX) {
+    if (this.#streams.size >= this.#streamsMax) {
       return this.#resetStream(id, ErrorCode.refusedStream);
     }
     const start = { id, head, headers };

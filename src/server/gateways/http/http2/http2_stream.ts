@@ -51,8 +51,9 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   windowBytes = FIRST_WINDOW_BYTES;
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
-  /** Set after the node has admitted a large body. */
+  /** Set after the node has admitted a body that is not small, with the size `admittedBytes`. */
   largeRequest: LargeRequest | null = null;
+  admittedBytes = 0;
   hasRequestEnded = false;
   /** True if the handler has received a gRPC message. */
   hasMessage = false;

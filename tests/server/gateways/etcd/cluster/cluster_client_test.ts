@@ -16,6 +16,7 @@ import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulat
 import { encodeKvCommand, encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
 import { type KvCommand, PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { NEWER_COMMAND } from "../../../../../src/base/message_text.ts";
+import { NO_BUDGETS } from "../../../../../src/base/runtime/memory_budgets.ts";
 import { drain } from "../../../../kit/microtask_drain.ts";
 import { ManualBackend } from "../../../node/clients/client_service_world.ts";
 import { plainPut } from "../../../../kit/plain_put.ts";
@@ -44,7 +45,7 @@ function clientWorld({ maxRequestBytes = 1024 } = {}) {
     heldBytes: 0,
     maxRequestBytes,
   };
-  const node = { clock, leader, nodeId, status, ...known };
+  const node = { clock, leader, nodeId, status, budgets: NO_BUDGETS, ...known };
   const client = new ClusterClient({ node, requests, random, authorizer: null });
   const outcomes: unknown[] = [];
   const ask = (asked: Promise<unknown>) =>

@@ -1,0 +1,117 @@
+/**
+ * The share of the memory limit for each buffer and queue whose size a client controls. Most of them
+ * also have a fixed limit in limits.ts, which is the only one if the memory limit is unknown.
+ *
+ * The shares add up to more than the reserves, because they are rarely all in use. Only a part of
+ * each budget is therefore guaranteed, and the rest is available while the memory is free.
+ *
+ * Budgets differ between nodes. They may delay or reject a request, but must never affect the
+ * replicated state.
+ *
+ * @module
+ */
+import { WORK_RESERVE } from "../limits.ts";
+import type { Clock, MemoryGauge } from "./runtime.ts";
+import { spareMemoryBytes } from "./spare_memory.ts";
+
+/** The peak memory of a request in one process, as a multiple of its size. */
+export const REQUEST_COPIES = 6;
+
+/** A message up to this size needs no budget, so that lock renewals pass under any load. */
+export const SMALL_MESSAGE_BYTES: number = 4 * 1024;
+
+/** The approximate memory of the objects that track one pending request or one watch. */
+export const BOOKKEEPING_BYTES = 1024;
+
+const SHARES = {
+  /** Running requests with all their copies, on all ports. */
+  requests: 1 / 2,
+  /** The part of `requests` that medium requests may use even if no memory is free. */
+  mediumRequests: 1 / 16,
+  /** Requests that have made no progress. */
+  stalledRequests: 1 / 16,
+  /** The start of the HTTP/1.1 bodies that wait for `requests`. */
+  waitingBodies: 1 / 4,
+  /** The objects that parsing one JSON request creates. */
+  parsedRequest: 1 / 4,
+  /** The open calls of one HTTP/2 connection. */
+  streams: 1 / 16,
+  /** Commands that wait for the leader's log. */
+  proposals: 1 / 8,
+  /** Queries that wait for the leader's confirmation, or for their turn. */
+  reads: 1 / 8,
+  /** The requests that one forwarder has sent to the leader. */
+  forwarded: 1 / 8,
+  /** Recent log entries, for replication and for applying. */
+  tailCache: 1 / 16,
+  /** Reads wait while the unsent data of all connections exceeds this. */
+  unsentReads: 1 / 16,
+  /** Watches pause while the unsent data exceeds this. */
+  unsentEvents: 1 / 8,
+  /** The large result of a command is dropped while the unsent data exceeds this. */
+  unsentResults: 1 / 4,
+  /** SQL responses that wait for a commit. */
+  heldReplies: 1 / 16,
+  /** The etcd ranges that are being read. */
+  ranges: 1 / 8,
+  /** The first pages of the etcd ranges that wait for their turn. */
+  waitingRanges: 1 / 4,
+  /** Open watches and subscriptions. */
+  watches: 1 / 8,
+  /** The changes that etcd watches collect for one response. */
+  watchBatches: 1 / 16,
+  /** The texts and results of live queries. */
+  liveQueries: 1 / 8,
+  /** The record of what live queries have read. */
+  liveReads: 1 / 16,
+  /** The output buffers that idle connections retain, if all connections are open. */
+  idleBuffers: 1 / 8,
+  /** All that client connections hold. Beyond it, the node disconnects the largest client. */
+  connections: 1 / 2,
+} as const;
+
+export type Budget = keyof typeof SHARES;
+
+const GUARANTEED_PART = 1 / 4;
+
+/** This much fits every budget, so that a light load never reads the gauge. */
+const UNCHECKED_BYTES = 256 * 1024;
+
+const LIMIT_CACHE_MS = 1_000;
+
+export class MemoryBudgets {
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #gauge: MemoryGauge | undefined;
+  #limitBytes = Infinity;
+  #limitAtMs = -Infinity;
+
+  constructor(clock: Pick<Clock, "nowMs">, gauge: MemoryGauge | undefined) {
+    this.#clock = clock;
+    this.#gauge = gauge;
+  }
+
+  /** Infinity if the limit is unknown. */
+  get limitBytes(): number {
+    if (this.#gauge === undefined) return Infinity;
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - this.#limitAtMs >= LIMIT_CACHE_MS) {
+      this.#limitBytes = this.#gauge.read()?.limitBytes ?? Infinity;
+      this.#limitAtMs = nowMs;
+    }
+    return this.#limitBytes;
+  }
+
+  bytesMax(budget: Budget): number {
+    return Math.floor(SHARES[budget] * this.limitBytes);
+  }
+
+  /** True if the budget may hold `bytes` in total now. */
+  fits(budget: Budget, bytes: number): boolean {
+    if (bytes <= UNCHECKED_BYTES) return true;
+    const bytesMax = this.bytesMax(budget);
+    if (bytes <= GUARANTEED_PART * bytesMax) return true;
+    return bytes <= bytesMax && bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+  }
+}
+
+export const NO_BUDGETS: MemoryBudgets = new MemoryBudgets({ nowMs: () => 0 }, undefined);

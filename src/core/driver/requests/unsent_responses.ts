@@ -1,0 +1,57 @@
+/**
+ * Tracks the data that waits in the buffers of all client connections, so that a node creates large
+ * responses only as fast as its clients read them.
+ *
+ * The total is an upper estimate: each response counts as unsent until the buffers are measured.
+ * They are measured only if the estimate exceeds a budget.
+ *
+ * @module
+ */
+import { AnswerForgottenError } from "../../../base/errors.ts";
+import { type MemoryBudgets, SMALL_MESSAGE_BYTES } from "../../../base/runtime/memory_budgets.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+
+export class UnsentResponses {
+  readonly #clock: Pick<Clock, "defer">;
+  readonly #budgets: MemoryBudgets;
+  readonly #measureBuffers: () => number;
+  #estimatedBytes = 0;
+  /** A gateway buffers a response after the current task, so a second measurement would miss it. */
+  #isMeasuredInThisTurn = false;
+
+  constructor(clock: Pick<Clock, "defer">, budgets: MemoryBudgets, measureBuffers: () => number) {
+    this.#clock = clock;
+    this.#budgets = budgets;
+    this.#measureBuffers = measureBuffers;
+  }
+
+  /** True if one more response of any size may be sent. */
+  hasRoom(budget: "unsentReads" | "unsentEvents" | "unsentResults"): boolean {
+    if (this.#budgets.fits(budget, this.#estimatedBytes)) return true;
+    if (this.#isMeasuredInThisTurn) return false;
+    this.#estimatedBytes = this.#measureBuffers();
+    this.#isMeasuredInThisTurn = true;
+    this.#clock.defer(() => this.#isMeasuredInThisTurn = false);
+    return this.#budgets.fits(budget, this.#estimatedBytes);
+  }
+
+  add(bytes: number): void {
+    this.#estimatedBytes += bytes;
+  }
+
+  /**
+   * Counts the result of a command, or returns the error to send instead. Unlike a read, a command
+   * cannot run again later, and a slow client must not delay the commands of others.
+   */
+  admitResult(result: Uint8Array): AnswerForgottenError | null {
+    if (result.length <= SMALL_MESSAGE_BYTES) return null;
+    if (!this.hasRoom("unsentResults")) {
+      return new AnswerForgottenError(
+        `Applied, but the node has no memory for the result of ${result.length} bytes, because ` +
+          "its clients have not read earlier responses",
+      );
+    }
+    this.add(result.length);
+    return null;
+  }
+}
