@@ -51,7 +51,7 @@ const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   },
   {
     why: "Only test:all runs these tests, and they need root and version 1 of control groups.",
-    file: /^tests\/e2e\/memory_limit_test\.ts$/,
+    file: /^tests\/e2e\/memory_(?:limit|load)_test\.ts$/,
     reason: /^(?:|needs a memory control group of version 1)$/,
   },
   {

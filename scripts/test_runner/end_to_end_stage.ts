@@ -26,7 +26,7 @@ const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
-  ...["guides", "agenda_kills", "file_systems", "memory_limit"],
+  ...["guides", "agenda_kills", "file_systems", "memory_limit", "memory_load"],
   ...["sql_orms", "package", "examples", "self_managed_service"],
   ...["sql_operations", "chaos", "kubernetes", "http_lock", "cli_demo", "live_page", "commands"],
   ...["tls", "autopilot", "full_disk", "strace_failure", "mixed_runtimes", "http_api"],
@@ -110,6 +110,16 @@ export const smokeStage: Stage = {
   tier: "quick",
   after: ["build"],
   parts: (context) => [() => runEndToEnd(context, "smoke", { files: [SMOKE_TEST] })],
+};
+
+export const memoryLoadStage: Stage = {
+  name: "memory_load",
+  summary: "Nodes of 256 MiB survive ten minutes of random load",
+  tier: "long",
+  after: ["build"],
+  parts: (context) => [
+    () => runEndToEnd(context, "memory_load", { files: [`${folder}/memory_load_test.ts`] }),
+  ],
 };
 
 export const endToEndStage: Stage = {

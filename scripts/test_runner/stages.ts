@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { bareStage } from "./bare_stage.ts";
 import { BUN_SETTINGS } from "./bun_settings.ts";
-import { endToEndStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
+import { endToEndStage, memoryLoadStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { node24Stage } from "./node24_stage.ts";
 import { runCommand } from "./run_command.ts";
@@ -134,6 +134,7 @@ export const stages: readonly Stage[] = [
   contractStage("deno"),
   tidyStage,
   tracesStage,
+  memoryLoadStage,
   ...SEARCHES.map(searchStage),
   pureUnitStage("pure_node_all", "node"),
   pureUnitStage("pure_deno", "deno"),

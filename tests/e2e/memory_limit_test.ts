@@ -13,7 +13,7 @@ import { loadSqlite } from "../../src/base/runtime/shared/node_sqlite.ts";
 import { IS_FULL_RUN } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { MemoryGroup, memoryGroupSkip } from "./kit/memory_group.ts";
+import { MemoryGroup, memoryGroupSkip, untilEndOrKill } from "./kit/memory_group.ts";
 import { assertExit, raftCommand, runRaft, startRaft } from "./kit/run_raft.ts";
 import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
 
@@ -42,15 +42,7 @@ function itWithLimit(
       return group;
     });
     try {
-      // After a kill, the body could wait for minutes.
-      let hasEnded = false;
-      const ended = body({ cluster, group: groups[0]! }).finally(() => hasEnded = true);
-      ended.catch(() => {});
-      const hasKill = () => groups.some(({ oomKillCount }) => oomKillCount > 0);
-      const look = () => hasEnded || hasKill() || null;
-      await eventually({ what: "the end of the test", look, withinMs: TEST_TIMEOUT_MS });
-      assert.equal(hasKill(), false, "the kernel has ended a process");
-      await ended;
+      await untilEndOrKill(body({ cluster, group: groups[0]! }), groups);
     } catch (error) {
       cluster.base.showLogs();
       throw error;

@@ -151,6 +151,9 @@ export const INCIDENT_SEEDS: Runs = { whole: 100, round: 10, slice: 1 };
 /** Fuzz inputs per decoder. */
 export const DECODER_INPUTS: Runs = { whole: 4_000, round: 400, slice: 100 };
 
+/** How long real nodes with a memory limit are under load, for each of the three stores. */
+export const LOAD_MS_PER_STORE: number = IS_LONG ? 200_000 : 20_000;
+
 function countOf({ whole, round = whole, slice }: Runs): number {
   if (SLICE !== null) return slice;
   return IS_LONG ? whole : round;

@@ -4,13 +4,14 @@
  *
  * @module
  */
+import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { accessSync, constants, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { orElse } from "../../../src/base/or_else.ts";
 import { skipReason } from "../../kit/tools.ts";
-import { eventually } from "./eventually.ts";
+import { eventually, TEST_TIMEOUT_MS } from "./eventually.ts";
 
 function ownGroupPath(): string {
   const [, path] = /^\d+:memory:(.*)/m.exec(readFileSync("/proc/self/cgroup", "utf8"))!;
@@ -62,4 +63,18 @@ export class MemoryGroup {
     const text = readFileSync(join(this.#path, file), "utf8");
     return Number(new RegExp(`^${name} (\\d+)`, "m").exec(text)![1]);
   }
+}
+
+/** Fails as soon as the kernel has ended a process, because `work` could then wait for minutes. */
+export async function untilEndOrKill(
+  work: Promise<void>,
+  groups: readonly MemoryGroup[],
+): Promise<void> {
+  let hasEnded = false;
+  work.catch(() => {}).then(() => hasEnded = true);
+  const hasKill = () => groups.some(({ oomKillCount }) => oomKillCount > 0);
+  const look = () => hasEnded || hasKill() || null;
+  await eventually({ what: "the end of the test", look, withinMs: TEST_TIMEOUT_MS });
+  assert.equal(hasKill(), false, "the kernel has ended a process");
+  await work;
 }
