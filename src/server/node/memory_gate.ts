@@ -20,6 +20,7 @@ import {
 import type { MemoryGauge, MemoryReading } from "../../base/runtime/runtime.ts";
 import { reserveBytes, spareMemoryBytes } from "../../base/runtime/spare_memory.ts";
 import type { Index } from "../../base/types.ts";
+import { REQUEST_COPIES } from "../../base/runtime/memory_budgets.ts";
 import { formatSize } from "../../core/config/units.ts";
 import { memoryFix } from "../../core/state_machine/state_machine_advice.ts";
 import type { CommandGrowth, StoreMemory } from "../../core/state_machine/store.ts";
@@ -40,8 +41,6 @@ const LASTING_MS = 2_000;
 const LEADER_ROOM_BYTES_MIN = 16 * 1024 * 1024;
 /** The time for freeing deleted entries before each collection. */
 const RECLAIM_MS = 20;
-/** A command needs at most about this multiple of its size until the next collection. */
-const COMMAND_COPIES = 8;
 /**
  * A restore reads the memory limit divided by this between two collections. Keys fit into the memory,
  * so only the pages of a SQL database can reach this count.
@@ -253,7 +252,7 @@ export class MemoryGate {
     );
     const stateBytes = store.bytes() ?? ownBytes - this.#emptyBytes;
     const blamelessBytes = STATE_SHARE_MIN * limitBytes - stateBytes;
-    this.#uncheckedBytes = roomBytes / COMMAND_COPIES;
+    this.#uncheckedBytes = roomBytes / REQUEST_COPIES;
     this.#collected.ownBytes = Math.min(this.#collected.ownBytes, ownBytes);
     const isInLastReserve = spareBytes <= 0;
     return this.#latest = { reading, ownBytes, roomBytes, blamelessBytes, isInLastReserve };

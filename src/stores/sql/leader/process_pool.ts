@@ -18,6 +18,7 @@ import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { WORK_RESERVE } from "../../../base/limits.ts";
 import { spareMemoryBytes } from "../../../base/runtime/spare_memory.ts";
+import { REQUEST_COPIES } from "../../../base/runtime/memory_budgets.ts";
 import { DEFAULT_SQL_LIMITS } from "../protocol/sql_limits.ts";
 import {
   type SqlReport,
@@ -45,8 +46,6 @@ const NEW_PROCESS_BYTES = 16 * 1024 * 1024;
 /** After a read has run this long, a read that must run alone no longer holds up the others. */
 const LONG_READ_MS = 2_000;
 const GAUGED_BODY_BYTES = 1024 * 1024;
-/** The copies of a request in this process and in the one that runs it. */
-const BODY_COPIES = 8;
 
 type ReaderPurpose = "reads" | "transactions" | "live";
 
@@ -186,7 +185,7 @@ export class ProcessPool {
   /** Sending a request copies it, so near the memory limit a large one waits for an idle process. */
   hasMemoryToQueue({ tasks }: Worker, { body }: PipelineCall): boolean {
     if (tasks.length === 0 || body.length < GAUGED_BODY_BYTES) return true;
-    return this.#spareBytes >= PROCESS_BYTES + BODY_COPIES * body.length;
+    return this.#spareBytes >= PROCESS_BYTES + REQUEST_COPIES * body.length;
   }
 
   send(worker: Worker, task: Task, message: SqlTask): void {
