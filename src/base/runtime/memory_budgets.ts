@@ -36,12 +36,12 @@ const SHARES = {
   parsedRequest: 1 / 4,
   /** The open calls of one HTTP/2 connection. */
   streams: 1 / 16,
-  /** Commands that wait for the leader's log. */
-  proposals: 1 / 8,
+  /** Commands that the leader has not applied yet, even if their clients have left. */
+  proposals: 1 / 16,
   /** Queries that wait for the leader's confirmation, or for their turn. */
-  reads: 1 / 8,
+  reads: 1 / 16,
   /** The requests that one forwarder has sent to the leader. */
-  forwarded: 1 / 8,
+  forwarded: 1 / 16,
   /** Recent log entries, for replication and for applying. */
   tailCache: 1 / 16,
   /** Reads wait while the unsent data of all connections exceeds this. */
@@ -52,10 +52,12 @@ const SHARES = {
   unsentResults: 1 / 4,
   /** SQL responses that wait for a commit. */
   heldReplies: 1 / 16,
+  /** The garbage of each SQLite process. */
+  sqliteGarbage: 1 / 32,
   /** The etcd ranges that are being read. */
   ranges: 1 / 8,
   /** The first pages of the etcd ranges that wait for their turn. */
-  waitingRanges: 1 / 4,
+  waitingRanges: 1 / 8,
   /** Open watches and subscriptions. */
   watches: 1 / 8,
   /** The changes that etcd watches collect for one response. */
@@ -78,6 +80,18 @@ const GUARANTEED_PART = 1 / 4;
 const UNCHECKED_BYTES = 256 * 1024;
 
 const LIMIT_CACHE_MS = 1_000;
+
+/**
+ * Returns the memory of a queue that decides whether it accepts another request. A tiny request, such
+ * as a lock renewal, does not have to compete with the data of large ones.
+ */
+export function queueBytesFor(requestBytes: number, count: number, dataBytes: number): number {
+  return BOOKKEEPING_BYTES * count + (requestBytes > BOOKKEEPING_BYTES ? dataBytes : 0);
+}
+
+export function budgetBytes(budget: Budget, limitBytes: number): number {
+  return Math.floor(SHARES[budget] * limitBytes);
+}
 
 export class MemoryBudgets {
   readonly #clock: Pick<Clock, "nowMs">;
@@ -102,7 +116,7 @@ export class MemoryBudgets {
   }
 
   bytesMax(budget: Budget): number {
-    return Math.floor(SHARES[budget] * this.limitBytes);
+    return budgetBytes(budget, this.limitBytes);
   }
 
   /** True if the budget may hold `bytes` in total now. */

@@ -17,7 +17,7 @@ import type { MemoryBudgets } from "../../base/runtime/memory_budgets.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
-import type { UnsentResponses } from "./requests/unsent_responses.ts";
+import type { UnsentResponses } from "./unsent_responses.ts";
 
 /** Limits on the resources that a single client may use. */
 export interface ClientBounds {

@@ -27,7 +27,7 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import { errorCodeOf } from "../node/clients/error_code.ts";
 import { ForwardedError } from "../node/clients/forwarder.ts";
-import type { UnsentResponses } from "../../core/driver/requests/unsent_responses.ts";
+import type { UnsentResponses } from "../../core/driver/unsent_responses.ts";
 
 /** Deadlines are counted in ticks, because reading the clock for every request is slow. */
 const TICK_MS = 250;

@@ -4,16 +4,26 @@
  *
  * @module
  */
+import { WORK_RESERVE } from "../../base/limits.ts";
+import { REQUEST_COPIES } from "../../base/runtime/memory_budgets.ts";
 import type { Clock, MemoryGauge } from "../../base/runtime/runtime.ts";
+import { spareMemoryBytes } from "../../base/runtime/spare_memory.ts";
 
 /** The pause after a collection, as a multiple of its duration, and its lower bound. */
 const PAUSE_FACTOR = 9;
 const PAUSE_MS_MIN = 50;
 
+/** Less growth is not worth an urgent collection. */
+const GROWTH_BYTES_MIN = 4 * 1024 * 1024;
+
 export class GarbageCollector {
   readonly #clock: Clock;
   readonly #memory: MemoryGauge;
   #nextMs = -Infinity;
+  /** The lowest use of this process since the last collection. */
+  #lowestBytes = Infinity;
+  /** This much traffic cannot use up the spare memory. */
+  #uncheckedBytes = 0;
 
   constructor(clock: Clock, memory: MemoryGauge) {
     this.#clock = clock;
@@ -26,8 +36,24 @@ export class GarbageCollector {
     if (startMs < this.#nextMs && !isUrgent) return false;
     prepare?.();
     this.#memory.collectGarbage();
+    this.#lowestBytes = this.#memory.ownBytes();
     const endMs = this.#clock.nowMs();
     this.#nextMs = endMs + Math.max(PAUSE_FACTOR * (endMs - startMs), PAUSE_MS_MIN);
     return true;
+  }
+
+  /**
+   * Counts a request or a response, and collects at once if the process has grown by as much as is
+   * still spare. On a busy machine, the runtime's concurrent collector falls behind such garbage.
+   */
+  onTraffic(bytes: number): void {
+    this.#uncheckedBytes -= bytes;
+    if (this.#uncheckedBytes > 0) return;
+    const spareBytes = spareMemoryBytes(this.#memory.read(), WORK_RESERVE);
+    const growthMax = Math.max(spareBytes, GROWTH_BYTES_MIN);
+    const ownBytes = this.#memory.ownBytes();
+    this.#uncheckedBytes = growthMax / (2 * REQUEST_COPIES);
+    this.#lowestBytes = Math.min(this.#lowestBytes, ownBytes);
+    if (ownBytes - this.#lowestBytes >= growthMax) this.collect(undefined, true);
   }
 }

@@ -25,9 +25,9 @@ import {
 import { EntryKind, type Index } from "../../../base/types.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import {
-  BOOKKEEPING_BYTES,
   type MemoryBudgets,
   NO_BUDGETS,
+  queueBytesFor,
 } from "../../../base/runtime/memory_budgets.ts";
 import type { ProposalSink } from "./requests.ts";
 
@@ -45,6 +45,9 @@ export interface ProposalBatch {
   firstIndex: Index;
 }
 
+/** Takes the place of a resolved batch, so that its commands can be garbage collected. */
+const RESOLVED: ProposalBatch = { proposals: [], firstIndex: 0 };
+
 export class Proposals {
   readonly #budgets: MemoryBudgets;
   #waitingProposals: Proposal[] = [];
@@ -60,6 +63,7 @@ export class Proposals {
   #firstUnresolvedBatch = 0;
   #loggedCount = 0;
   #inLogCount = 0;
+  #inLogBytes = 0;
   #refusedCount = 0;
   #unknownOutcomeCount = 0;
 
@@ -106,14 +110,18 @@ export class Proposals {
   add(proposal: Proposal): void {
     const bytes = proposal.command.length;
     // An empty queue accepts a command of any size.
-    const memoryBytes = this.#waitingBytes + BOOKKEEPING_BYTES * this.#waitingCount;
+    const memoryBytes = queueBytesFor(
+      bytes,
+      this.pendingCount,
+      this.#waitingBytes + this.#inLogBytes,
+    );
     const full = this.waitingCount >= PROPOSALS_WAITING_MAX ||
-      !this.#budgets.fits("proposals", memoryBytes) ||
+      (proposal.sink.isInternal !== true && !this.#budgets.fits("proposals", memoryBytes)) ||
       (this.#waitingBytes > 0 && this.#waitingBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     if (full) {
       this.#refusedCount += 1;
-      const message = `Cannot accept the command because ${this.waitingCount} commands are ` +
-        "waiting to be appended to the log";
+      const message = `Cannot accept the command because ${this.pendingCount} commands are ` +
+        "waiting to be appended to the log or applied";
       proposal.sink.proposalFailed(proposal.correlationId, new OverloadedError(message));
       return;
     }
@@ -163,6 +171,7 @@ export class Proposals {
     batch.firstIndex = firstIndex;
     this.#loggedCount += batch.proposals.length;
     this.#inLogCount += batch.proposals.length;
+    for (const { command } of batch.proposals) this.#inLogBytes += command.length;
     this.#batchesInLog.push(batch);
   }
 
@@ -174,7 +183,9 @@ export class Proposals {
     assert(position < batch.proposals.length, "entry {} was skipped", index);
     this.#inLogCount -= 1;
     if (position === batch.proposals.length - 1) this.#dropResolvedBatch();
-    return batch.proposals[position]!;
+    const proposal = batch.proposals[position]!;
+    this.#inLogBytes -= proposal.command.length;
+    return proposal;
   }
 
   /** Like `takeLogged`, but does not remove the proposal. */
@@ -215,6 +226,7 @@ export class Proposals {
     this.#batchesInLog = [];
     this.#firstUnresolvedBatch = 0;
     this.#inLogCount = 0;
+    this.#inLogBytes = 0;
     for (const { firstIndex, proposals } of batches) {
       for (let i = Math.max(0, appliedIndex + 1 - firstIndex); i < proposals.length; i += 1) {
         const { sink, correlationId } = proposals[i]!;
@@ -225,6 +237,7 @@ export class Proposals {
   }
 
   #dropResolvedBatch(): void {
+    this.#batchesInLog[this.#firstUnresolvedBatch] = RESOLVED;
     this.#firstUnresolvedBatch += 1;
     if (this.#firstUnresolvedBatch === this.#batchesInLog.length) {
       this.#batchesInLog = [];

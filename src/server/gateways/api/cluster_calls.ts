@@ -125,7 +125,9 @@ export class ClusterCalls {
       if (signal?.aborted) throw new AbortedError(signal, "no");
       const sentAtMs = clock.nowMs();
       try {
-        return await call!(request, signal);
+        const reply = await call!(request, signal);
+        this.#options.responses?.add(reply.length);
+        return reply;
       } catch (error) {
         if (!isRetryable(error)) throw error;
         const nowMs = clock.nowMs();

@@ -38,7 +38,7 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import { BOOKKEEPING_BYTES, MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
+import { MemoryBudgets, queueBytesFor } from "../../../base/runtime/memory_budgets.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
@@ -274,7 +274,7 @@ export class Forwarder implements LeaderRequests {
         done(answer.type === "errorAnswer" ? new ForwardedError(answer) : answer),
       failed: (failure) => done(failureError(link.leader, failure)),
     };
-    const memoryBytes = this.#heldBytes + BOOKKEEPING_BYTES * link.pendingCount;
+    const memoryBytes = queueBytesFor(bytes, link.pendingCount, this.#heldBytes);
     const isFull = !this.#budgets.fits("forwarded", memoryBytes) ||
       (this.#heldBytes > 0 && this.#heldBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     this.#heldBytes += bytes;

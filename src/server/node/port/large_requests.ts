@@ -76,7 +76,7 @@ const UNTRACKED: LargeRequest = { received: () => {}, release: () => {} };
 export class LargeRequests {
   /** The node sets these two fields when it starts. */
   copies: number = REQUEST_COPIES;
-  collector: Pick<GarbageCollector, "collect"> | null = null;
+  collector: Pick<GarbageCollector, "collect" | "onTraffic"> | null = null;
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   readonly #memory: MemoryGauge | undefined;
@@ -147,7 +147,9 @@ export class LargeRequests {
         if (!isSlow || isEnding) entry.atMs = nowMs;
       },
       release: () => {
-        if (this.#remove(entry) && this.#timer !== null) this.#scheduleCheck(0);
+        if (!this.#remove(entry)) return;
+        this.collector?.onTraffic(entry.bytes);
+        if (this.#timer !== null) this.#scheduleCheck(0);
       },
     };
   }

@@ -17,7 +17,7 @@ import type { LimitReports } from "../../../core/observability/limit_reports.ts"
 import type { Clock, MemoryGauge, TimerHandle } from "../../../base/runtime/runtime.ts";
 import { MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
 import { LargeRequests } from "./large_requests.ts";
-import { UnsentResponses } from "../../../core/driver/requests/unsent_responses.ts";
+import { UnsentResponses } from "../../../core/driver/unsent_responses.ts";
 
 const CHECK_MS = 250;
 
@@ -62,7 +62,10 @@ export class MemoryLimit {
 
   constructor(clock: Clock, reports: LimitReports, memory?: MemoryGauge) {
     this.budgets = new MemoryBudgets(clock, memory);
-    this.responses = new UnsentResponses(clock, this.budgets, () => this.#measureUnsent());
+    this.responses = new UnsentResponses(clock, this.budgets, {
+      measure: () => this.#measureUnsent(),
+      onResponse: (bytes) => this.largeRequests.collector?.onTraffic(bytes),
+    });
     this.largeRequests = new LargeRequests(clock, reports, memory);
     this.#clock = clock;
     this.#reports = reports;

@@ -27,6 +27,9 @@ import { EMPTY_OUTCOME, type Outcome, Stream } from "./stream.ts";
 /** With more open streams, each one frees its caches after a pipeline. */
 const CACHING_STREAMS_MAX = 16;
 
+/** The runtime collects the garbage of smaller messages in time by itself. */
+const TRACKED_BYTES_MIN = 64 * 1024;
+
 const streams = new Map<number, Stream>();
 let opened: Database | undefined;
 
@@ -78,7 +81,8 @@ const reader = new FrameReader((frame) => {
   if (earlierBusyMs.push(busyMs) > TASKS_PER_PROCESS_MAX) earlierBusyMs.shift();
   busyMs += performance.now() - startMs;
   // Decoding and encoding make several copies.
-  if (frame.length + report.length > MIB) trackGarbage(4 * (frame.length + report.length));
+  const messageBytes = frame.length + report.length;
+  if (messageBytes > TRACKED_BYTES_MIN) trackGarbage(4 * messageBytes);
 });
 
 const limit = `${PROCESS_BYTES_MAX / MIB} MiB`;

@@ -7,6 +7,7 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { Worker } from "node:worker_threads";
+import { budgetBytes } from "../../memory_budgets.ts";
 
 const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
@@ -16,7 +17,10 @@ export const scriptArgs: readonly string[] = JSON.parse(process.env["SCRIPT_ARGS
 
 /** The runtime frees some memory only between turns of the event loop. */
 const READS_PER_TURN = 64;
-const GARBAGE_BYTES_MAX = 32 * 1024 * 1024;
+const GARBAGE_BYTES_MAX = Math.min(
+  32 * 1024 * 1024,
+  budgetBytes("sqliteGarbage", process.constrainedMemory() || Infinity),
+);
 
 let garbageBytes = 0;
 

@@ -8,7 +8,7 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { LeaseIds } from "../../../../core/state_machine/lease_ids.ts";
 import type { Index, Term } from "../../../../base/types.ts";
 import type { MemoryBudgets } from "../../../../base/runtime/memory_budgets.ts";
-import type { UnsentResponses } from "../../../../core/driver/requests/unsent_responses.ts";
+import type { UnsentResponses } from "../../../../core/driver/unsent_responses.ts";
 
 export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status"> {
   readonly clock: Clock;

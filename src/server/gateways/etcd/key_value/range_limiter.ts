@@ -17,6 +17,7 @@ import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import type { FoundRange } from "./key_value_requests.ts";
+import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
 /** How often to check whether clients have read their pending responses. */
 const CHECK_MS = 10;
@@ -95,7 +96,13 @@ export class RangeLimiter {
     for (let theirs = this.#readsByRequest.get(name);; theirs = this.#readsByRequest.get(name)) {
       if (theirs === undefined) return await this.#startSharedRead(name, read);
       // The other read may fail because its client disconnected, so try again.
-      const result = await theirs.catch(() => null);
+      const result = await theirs.catch((error) => {
+        // Otherwise each waiting client would read the range up to the same limit.
+        const isTooLarge = error instanceof EtcdError &&
+          error.status === GRPC_STATUS.resourceExhausted;
+        if (isTooLarge) throw error;
+        return null;
+      });
       if (result === null) continue;
       await this.#responseSlots.run(async () => {
         // Yield so that the previous response is sent and counted in `heldBytes` first.

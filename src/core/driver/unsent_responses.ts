@@ -7,29 +7,35 @@
  *
  * @module
  */
-import { AnswerForgottenError } from "../../../base/errors.ts";
-import { type MemoryBudgets, SMALL_MESSAGE_BYTES } from "../../../base/runtime/memory_budgets.ts";
-import type { Clock } from "../../../base/runtime/runtime.ts";
+import { AnswerForgottenError } from "../../base/errors.ts";
+import { type MemoryBudgets, SMALL_MESSAGE_BYTES } from "../../base/runtime/memory_budgets.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+
+interface ConnectionBuffers {
+  measure(): number;
+  /** Called for each response, because it leaves garbage. */
+  onResponse(bytes: number): void;
+}
 
 export class UnsentResponses {
   readonly #clock: Pick<Clock, "defer">;
   readonly #budgets: MemoryBudgets;
-  readonly #measureBuffers: () => number;
+  readonly #buffers: ConnectionBuffers;
   #estimatedBytes = 0;
   /** A gateway buffers a response after the current task, so a second measurement would miss it. */
   #isMeasuredInThisTurn = false;
 
-  constructor(clock: Pick<Clock, "defer">, budgets: MemoryBudgets, measureBuffers: () => number) {
+  constructor(clock: Pick<Clock, "defer">, budgets: MemoryBudgets, buffers: ConnectionBuffers) {
     this.#clock = clock;
     this.#budgets = budgets;
-    this.#measureBuffers = measureBuffers;
+    this.#buffers = buffers;
   }
 
   /** True if one more response of any size may be sent. */
   hasRoom(budget: "unsentReads" | "unsentEvents" | "unsentResults"): boolean {
     if (this.#budgets.fits(budget, this.#estimatedBytes)) return true;
     if (this.#isMeasuredInThisTurn) return false;
-    this.#estimatedBytes = this.#measureBuffers();
+    this.#estimatedBytes = this.#buffers.measure();
     this.#isMeasuredInThisTurn = true;
     this.#clock.defer(() => this.#isMeasuredInThisTurn = false);
     return this.#budgets.fits(budget, this.#estimatedBytes);
@@ -37,6 +43,7 @@ export class UnsentResponses {
 
   add(bytes: number): void {
     this.#estimatedBytes += bytes;
+    this.#buffers.onResponse(bytes);
   }
 
   /**
