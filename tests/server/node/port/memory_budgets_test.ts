@@ -1,0 +1,107 @@
+/** The shares of the memory limit, and the queues and buffers that follow them. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { MemoryBudgets } from "../../../../src/base/runtime/memory_budgets.ts";
+import { OverloadPacer } from "../../../../src/client/operations/overload_pacer.ts";
+import { Proposals } from "../../../../src/core/driver/requests/proposals.ts";
+import { requestShapeError } from "../../../../src/core/driver/requests/request_shape.ts";
+import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
+import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import type { Store } from "../../../../src/core/state_machine/store.ts";
+import { MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
+import { ManualClock } from "../../../kit/manual_clock.ts";
+import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
+import { Http1Peer, post } from "../../gateways/http/http1_peer.ts";
+
+function smallNode(usedMib: number) {
+  const clock = new ManualClock();
+  const gauge = new ManualMemory(256 * MIB);
+  gauge.liveBytes = () => usedMib * MIB;
+  const memory = new MemoryLimit(clock, new LimitReports(clock, silentLogger), gauge);
+  return { clock, gauge, memory, budgets: new MemoryBudgets(clock, gauge) };
+}
+
+describe("A node of 256 MiB", () => {
+  it("grants a whole share only while that memory is free", () => {
+    const fitting = (usedMib: number) =>
+      [8, 9, 32, 33].filter((mib) => smallNode(usedMib).budgets.fits("ranges", mib * MIB));
+    assert.deepEqual([fitting(50), fitting(230)], [[8, 9, 32], [8]]);
+  });
+
+  it("counts logged commands until they are applied, and still accepts a renewal", () => {
+    const proposals = new Proposals(smallNode(50).budgets);
+    const rejected: string[] = [];
+    const sink = {
+      proposalApplied: () => {},
+      proposalFailed: (id: number, { code }: { code: string }) => rejected.push(`${id} ${code}`),
+    };
+    const add = (correlationId: number, bytes: number) => {
+      const command = new Uint8Array(bytes);
+      proposals.add({ commandId: new Uint8Array(16), command, sink, correlationId });
+    };
+    for (const id of [1, 2]) add(id, 8 * MIB);
+    proposals.markLogged(proposals.startBatch(proposals.takeWaiting(Infinity)), 1);
+    add(3, 2_000);
+    add(4, 50);
+    proposals.takeLogged(1);
+    add(5, 2_000);
+    assert.deepEqual(rejected, ["3 overloaded"]);
+  });
+
+  it("delays medium HTTP bodies, and rejects those for which it has no memory", () => {
+    const { largeRequests } = smallNode(230).memory;
+    const request = post("x".repeat(100_000));
+    const states = Array.from({ length: 180 }, () => {
+      const peer = new Http1Peer(undefined, { largeRequests });
+      peer.send(request);
+      return peer.stream.isPaused ? "waiting" : peer.read().slice(9, 12) || "running";
+    });
+    const more = Array.from({ length: 30 }, () => largeRequests.enqueue(1e5, 1e5, () => {}));
+    assert.deepEqual([states[0], states.indexOf("waiting")], ["running", 27]);
+    assert.equal(typeof more.at(-1), "string");
+  });
+
+  it("holds back responses for unsent data, and disconnects only the stalled reader", () => {
+    const { clock, memory } = smallNode(50);
+    const cut: string[] = [];
+    const [, slow] = ["stalled", "slow"].map((clientName) => {
+      const holder = {
+        clientName,
+        heldBytes: 10 * MIB,
+        unsentBytes: 10 * MIB,
+        cut: () => void (cut.push(clientName), memory.delete(holder)),
+      };
+      memory.add(holder);
+      return holder;
+    });
+    memory.responses.add(20 * MIB);
+    assert.equal(memory.responses.hasRoom("unsentReads"), false);
+    assert.equal(memory.responses.admitResult(new Uint8Array(MIB)), null);
+    for (let check = 0; check < 20; check += 1) {
+      slow!.unsentBytes -= 1;
+      clock.advance(clock.atMs + 250);
+    }
+    assert.deepEqual(cut, ["stalled"]);
+  });
+
+  it("rejects a typed request that is too deep or has too many values", () => {
+    const typed = { stamping: {} } as Pick<Store, "stamping">;
+    const codeOf = (json: string) =>
+      requestShapeError(new TextEncoder().encode(json), typed, smallNode(50).budgets)?.code;
+    const requests = ["[".repeat(5_000), `[${"1,".repeat(400_000)}1]`, `"${"[".repeat(5_000)}"`];
+    assert.deepEqual(requests.map(codeOf), ["invalid_request", "too_large", undefined]);
+  });
+});
+
+describe("A client whose requests were rejected as an overload", () => {
+  it("resends about as much as has completed, and a little in each round", () => {
+    const resent: number[] = [];
+    const pacer = new OverloadPacer<{ id: number; bytes: number }>(({ id }) => resent.push(id));
+    for (const id of [1, 2, 3, 4]) pacer.hold({ id, bytes: 2 * MIB });
+    pacer.onRound();
+    pacer.onFinished({ id: 0, bytes: 10 });
+    assert.deepEqual(resent, [1]);
+    pacer.onFinished({ id: 1, bytes: 2 * MIB });
+    assert.deepEqual(resent, [1, 2]);
+  });
+});
