@@ -184,7 +184,7 @@ async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[])
   }
 
   if (lock !== null) {
-    assert.equal(lock.lost.aborted, false, "the lock was lost");
+    assert.equal(lock.lost.aborted, false, `the lock was lost: ${lock.lost.reason}`);
     await lock.release();
   }
   if (store === "keys") await keys.deletePrefix("grown/");
