@@ -46,12 +46,6 @@ export interface MemberStatus {
    * `roundTripMs`. Null if the node did not report its time.
    */
   readonly clockAheadMs: number | null;
-  /**
-   * The node id, or 0 if it is unknown.
-   *
-   * @ignore
-   */
-  readonly nodeId: NodeId;
 }
 
 /** The extra wait, after the last response, for a member that the leader cannot reach. */
@@ -192,7 +186,6 @@ class StatusRound implements Abortable {
     this.#results.set(endpoint, {
       address,
       id: nodeId || null,
-      nodeId,
       voter,
       ...EMPTY,
       ...result,
@@ -265,16 +258,16 @@ class StatusRound implements Abortable {
       const { nodeId, voter } = endpoint;
       const key = nodeId === 0 ? endpoint.address : String(nodeId);
       if (byNode.get(key)?.status) continue;
-      byNode.set(key, { ...result, id: nodeId || null, nodeId, voter });
+      byNode.set(key, { ...result, id: nodeId || null, voter });
     }
     for (const { id, address, voter, reason } of this.#host.directory.displacedMembers) {
       if (byNode.has(String(id))) continue;
       const error = new UnreachableError(`Cannot get the status of ${address}: ${reason}`);
       const failure: ProbeFailure = { code: "address_reused", detail: reason };
-      byNode.set(String(id), { address, id, nodeId: id, voter, ...EMPTY, error, failure });
+      byNode.set(String(id), { address, id, voter, ...EMPTY, error, failure });
     }
     return [...byNode.values()].sort((a, b) =>
-      a.nodeId - b.nodeId || (a.address < b.address ? -1 : 1)
+      (a.id ?? 0) - (b.id ?? 0) || (a.address < b.address ? -1 : 1)
     );
   }
 }

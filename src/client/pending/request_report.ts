@@ -29,12 +29,6 @@ export interface EndpointObservation {
   readonly failure?: ProbeFailure;
   /** A human-readable summary, such as `connection refused`. */
   readonly text: string;
-  /**
-   * The node id, or 0 if the node has never responded.
-   *
-   * @ignore
-   */
-  readonly nodeId: NodeId;
 }
 
 /** The constructor arguments of a {@linkcode RequestReport}. */

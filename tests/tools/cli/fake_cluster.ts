@@ -42,7 +42,6 @@ export function membershipOf(...ids: number[]): Membership {
     commitIndex: 100,
     isJoint: false,
     successor: null,
-    transferTarget: 0,
     members: ids.map((id) => {
       const { address } = memberOf(id);
       return { id, address, voter: true, isPromoted: false, reachable: true, matchIndex: 100 };

@@ -34,7 +34,7 @@ export function statusOf(
   });
   const { address } = memberOf(nodeId);
   const answered = { status, error: null, failure: null, roundTripMs: 1, clockAheadMs: 0 };
-  return { address, id: nodeId, nodeId, voter: true, ...answered };
+  return { address, id: nodeId, voter: true, ...answered };
 }
 
 export function downNode(nodeId: number): MemberStatus {
@@ -42,5 +42,5 @@ export function downNode(nodeId: number): MemberStatus {
   const error = new UnreachableError(`Cannot ask ${address}: connection refused`);
   const failure = { code: "connection_refused", detail: "connection refused" } as const;
   const unanswered = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
-  return { address, id: nodeId, nodeId, voter: null, ...unanswered };
+  return { address, id: nodeId, voter: null, ...unanswered };
 }

@@ -37,9 +37,9 @@ import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
 
 const report = new RequestReport({
   observations: [
-    { address: "a:1", id: 1, nodeId: 1, voter: true, reached: true, text: "follower, term 42" },
-    { address: "b:2", id: 2, nodeId: 2, voter: true, reached: false, text: "connection refused" },
-    { address: "c:3", id: 3, nodeId: 3, voter: true, reached: false, text: "connection refused" },
+    { address: "a:1", id: 1, voter: true, reached: true, text: "follower, term 42" },
+    { address: "b:2", id: 2, voter: true, reached: false, text: "connection refused" },
+    { address: "c:3", id: 3, voter: true, reached: false, text: "connection refused" },
   ],
   commandId: new Uint8Array(16).fill(0xab),
   attempts: 1,

@@ -9,7 +9,7 @@ import { runLine } from "../run_line.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 
 function seen(id: number, text: string, reached: boolean): EndpointObservation {
-  return { id, nodeId: id, voter: true, address: `10.0.0.${id}:7238`, reached, text };
+  return { id, voter: true, address: `10.0.0.${id}:7238`, reached, text };
 }
 
 function watched(timeoutMs = 5_000) {
