@@ -159,7 +159,9 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
 
   protected giveUpError(): RaftError {
     if (this.lastRefusal?.code === "changeInProgress") {
-      const message = `Another membership change is still in progress after ${this.elapsedText}`;
+      // The cause may also be a leadership transfer, or an upgrade that the leader cannot store.
+      const message = `The leader still postponed the change after ${this.elapsedText}. ` +
+        `It responded: "${this.lastRefusal.message}"`;
       return new ChangeInProgressError(message, this.errorOptions());
     }
     return this.notAppliedError(`${this.#requestDescription} was not performed`);

@@ -337,11 +337,11 @@ const mappers: readonly (readonly [
   [RefusedError, explainRefused],
   [ChangeInProgressError, (error) => ({
     exit: ExitCode.condition,
-    message: "another membership change is in progress: this change was not made",
+    message: "the cluster cannot change its members yet: this change was not made",
     why: [error.message],
     fix: [
-      "wait until it finishes, then try again; check its progress: raft member ls",
-      "if it does not finish, see: raft health",
+      "try again later; to see the changes in progress: raft member ls",
+      "if the error persists, see: raft health",
     ],
     retryable: true,
   })],

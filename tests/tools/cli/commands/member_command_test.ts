@@ -268,7 +268,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
 
   it("exit with 4 if a change is in progress, 3 for an unknown member, 6 without a quorum and 7 for an unknown outcome", async () => {
     const cases: readonly (readonly [Error, number, string, RegExp])[] = [
-      [new ChangeInProgressError("x"), 4, "no", /another membership change is in progress/],
+      [new ChangeInProgressError("x"), 4, "no", /cannot change its members yet/],
       [new NotFoundError("Node 2 is no member"), 3, "no", /Node 2 is no member/],
       [new NoQuorumError("x"), 6, "no", /not applied/],
       [new UnknownOutcomeError("the members are 1, 2"), 7, "unknown", /the members are 1, 2/],
