@@ -76,6 +76,7 @@ export const STATE_NAMES = {
   heartbeatsPerAnswer: "heartbeatsPerAnswer",
   confirmsByRequest: "confirmsByRequest",
   checksVoterStorage: "checksVoterStorage",
+  keepsTwoCopies: "keepsTwoCopies",
   formatFloor: "formatFloor",
   heartbeatCount: "leader.heartbeatCount",
   heartbeatDue: "leader.heartbeatDue",

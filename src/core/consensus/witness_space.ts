@@ -21,7 +21,7 @@ import { votingServers } from "./witness_quorum.ts";
  */
 export function serversAwaitedByFullWitness(state: ConsensusState): NodeId[] {
   const { configuration } = state.membership.latest;
-  if (configuration.witness === undefined) return [];
+  if (configuration.witness === undefined || !state.keepsTwoCopies) return [];
   const { progress } = state.leader;
   const { storageFull = false, witness = null } = progress.get(configuration.witness) ?? {};
   if (!storageFull || witness === null) return [];

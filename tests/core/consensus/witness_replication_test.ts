@@ -1,6 +1,7 @@
 /** Tests how the leader manages an active, idle or full witness, and changes of the voters. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
 import { type InFlight, memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
 import type { ManualCluster } from "../../kit/core_manual_cluster.ts";
@@ -166,6 +167,16 @@ describe("how the leader activates and idles the witness", () => {
     cluster.change(1, [{ action: "demote", id: 2 }]);
     cluster.stabilize();
     assert.deepEqual([refusalOf(cluster), votersSoFar(cluster)], [null, ["1"]]);
+  });
+
+  it("still demotes the only other server in the replay of a recording from release 0.11.0", () => {
+    const cluster = activeWitness();
+    fill(cluster, 3);
+    const recorded = structuredClone(cluster.node(1).core.checkpoint());
+    Reflect.deleteProperty(recorded.fields, "keepsTwoCopies");
+    const core = Consensus.resume(recorded);
+    core.step({ type: "timer", timer: "heartbeat" });
+    assert.deepEqual(core.configuration.promotions, [2]);
   });
 
   it("demotes two of four servers if the witness is full, and rejects no command", () => {

@@ -387,6 +387,7 @@ export class CoreNode {
     return new Consensus({
       confirmsByRequest: true,
       checksVoterStorage: true,
+      keepsTwoCopies: true,
       nodeId: this.id,
       instanceId: this.instanceId,
       isWitness: this.isWitness,
