@@ -29,7 +29,7 @@ import {
   requireDirectory,
   requireUsableDirectory,
 } from "./log/data_directory.ts";
-import { findBlockingProblem, rejoinRefusal } from "./log/directory_advice.ts";
+import { findBlockingProblem, oneCopyNotes, rejoinRefusal } from "./log/directory_advice.ts";
 import { issuedRevisions } from "../../../server/backup/issued_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
@@ -488,6 +488,7 @@ export const recoverRejoin = declareCommand({
         : `node ${nodeId} is ready to rejoin, and will get the missing data from the leader; the ` +
           `old files are in ${asidePath}\n${describeIntactData(kept)}`,
       notes: [
+        ...oneCopyNotes(report),
         `next: ${startCommand(nodeId, path, await readStartFlags(context, path))}`,
         `or, if the node runs with --find: ${SAME_COMMAND}`,
       ],

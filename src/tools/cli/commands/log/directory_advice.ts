@@ -6,6 +6,8 @@
 import { cliText, COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
 import { DAMAGED_IDENTITY_FIX } from "../../../../core/storage/storage_advice.ts";
 import { RefusedError } from "../../../../base/errors.ts";
+import { votingServers } from "../../../../core/consensus/witness_quorum.ts";
+import { latestConfiguration } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
 import { type RepairPeers, repairPeersOf } from "../../../../core/storage/repair/survivors.ts";
@@ -106,6 +108,18 @@ export function rejoinRefusal(
         : ["if you are sure that the other nodes have a quorum without it, add --force"]),
     ],
   });
+}
+
+/** Returns a note if the rejoin of this node leaves one server as the only voter beside a witness. */
+export function oneCopyNotes({ identity, log, snapshots }: DirectoryReport): string[] {
+  const configuration = latestConfiguration(log, snapshots)?.configuration;
+  if (identity === null || configuration?.witness === undefined) return [];
+  const others = votingServers(configuration).filter(({ id }) => id !== identity.nodeId);
+  if (others.length !== 1 || identity.isWitness) return [];
+  return [
+    `the data has only one copy until node ${identity.nodeId} has caught up: node ` +
+    `${others[0]!.id} acknowledges writes alone, without the witness`,
+  ];
 }
 
 function harmlessDamageAdvice(problems: readonly Problem[]): string[] {
