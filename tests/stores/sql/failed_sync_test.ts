@@ -25,9 +25,12 @@ async function started({ lacksWriteBackWatch = false } = {}): Promise<AdviceWorl
 function failNextSync(world: AdviceWorld, name: string, code: string) {
   const { disk } = world.host(1);
   const seen = { hasFailed: false, rebuilds: 0 };
+  // A start after a crash syncs the database file before its flush has written anything.
+  let isWritten = name !== "database";
   disk.faults.onCall = ({ kind, path }) => {
+    isWritten ||= kind === "write" && path === `${FILES}/${name}`;
     if (kind === "remove" && path === `${FILES}/database`) seen.rebuilds += 1;
-    const fails = !seen.hasFailed && kind === "sync" && path === `${FILES}/${name}`;
+    const fails = !seen.hasFailed && isWritten && kind === "sync" && path === `${FILES}/${name}`;
     disk.faults.syncLatency = fails ? SLOW_SYNC : healthyDisk().syncLatency;
     // One failure can spare some pages.
     for (let count = 0; fails && count < 20; count += 1) disk.failWriteBack(path, code);
@@ -156,6 +159,35 @@ for (const name of ["database-wal", "database-shm"]) {
     });
   });
 }
+
+describe("a failed write-back that a crash has kept from the next sync", () => {
+  async function crashAfterFailure(world: AdviceWorld, name: string): Promise<void> {
+    world.host(1).disk.failWriteBack(`${FILES}/${name}`, "EIO");
+    world.host(1).crash("kill");
+    world.up(1);
+    await world.pass(5_000);
+  }
+
+  for (const name of ["database-wal", "database-shm"]) {
+    for (const lacksWriteBackWatch of [true, false]) {
+      const outcome = lacksWriteBackWatch ? "the alarm without a watch" : "no alarm with a watch";
+      it(`raises ${outcome} at the next start, for ${name}`, async () => {
+        const world = await started({ lacksWriteBackWatch });
+        await crashAfterFailure(world, name);
+        assert.equal(await hasAlarm(world), lacksWriteBackWatch);
+      });
+    }
+  }
+
+  it("raises the alarm without a watch, if the crash has interrupted a flush", async () => {
+    const world = await started(SYNC_ONLY);
+    failNextSync(world, "database", "EIO");
+    world.up(1);
+    await world.sql("INSERT 3");
+    await crashAfterFailure(world, "database");
+    assert.ok(await hasAlarm(world));
+  });
+});
 
 describe("a failed sync of the journal", () => {
   for (const code of ["EIO", "ENOSPC"]) {

@@ -18,6 +18,7 @@ import { fileError, withFileError } from "../shared/system_error.ts";
 
 const SYNC_FILE_RANGE_WAIT_BEFORE = 1;
 const AFTER_ANY_FILE = 2 ** 50;
+const NO_DESCRIPTOR = -1;
 
 /**
  * The `statfs` types of the file systems that record a failure with the open file's cached pages. On
@@ -58,12 +59,14 @@ function loadCheckCall(): CheckCall | null {
       });
       // The view is created in advance, because other code could overwrite `errno`.
       const errno = new Int32Array(toArrayBuffer(symbols.__errno_location(), 0, 4));
-      return (descriptor) => {
+      const check: CheckCall = (descriptor) => {
         const flags = SYNC_FILE_RANGE_WAIT_BEFORE;
         return symbols.sync_file_range(descriptor, AFTER_ANY_FILE, 1, flags) === 0
           ? 0
           : errno[0] || -1;
       };
+      // A seccomp filter can forbid the call, which then fails with another error.
+      return check(NO_DESCRIPTOR) === os.constants.errno.EBADF ? check : null;
     } catch {
       // Try the next library.
     }
@@ -79,17 +82,13 @@ export async function watchWriteBacks(path: string): Promise<WriteBackWatch | nu
   const found = await statfs(path).catch(() => null);
   if (found === null || !Object.values(FILE_SYSTEMS).includes(found.type >>> 0)) return null;
   const descriptor = await withFileError({ verb: "open", path }, () => promisify(open)(path, "r"));
-  const watch: WriteBackWatch = {
+  return {
     takeFailure() {
       const errno = check(descriptor);
       return errno === 0 ? null : writeBackError(path, errno);
     },
     close: () => withFileError({ verb: "close", path }, () => promisify(close)(descriptor)),
   };
-  // A seccomp filter can forbid the call. After a real failure, the caller's own sync still fails.
-  if (check(descriptor) === 0) return watch;
-  await watch.close();
-  return null;
 }
 
 function writeBackError(path: string, errno: number): Error {

@@ -17,14 +17,24 @@ const UNSAVED_ALARM_MARK = "sql_alarm_unsaved";
 const UNKNOWN_TIME = "an unknown time";
 /** While the node serves SQL, the file gets the time of the last good check this often. */
 const SAVE_INTERVAL_MS = 3_600_000;
+/** A leader syncs its WAL every 20 seconds. The rest is a margin for a slow sync. */
+const UNSYNCED_CHANGE_AGE_MS_MAX = 300_000;
 
 const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
 
 export class DamageAlarm {
   /** On the monotonic clock. It is infinite while the node serves SQL. */
   servedUntilMs = -Infinity;
-  /** `servedSince` is empty if the node has served no SQL since its last good check began. */
-  readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0, clearedInCluster: "" };
+  readonly record = {
+    /** Empty if the node has served no SQL since its last good check began. */
+    servedSince: "",
+    /** When the node last began to serve SQL, or empty if it did so as a follower. */
+    ledSince: "",
+    from: "",
+    to: "",
+    clearedIndex: 0,
+    clearedInCluster: "",
+  };
   lastWrite: Promise<void> = Promise.resolve();
   #hasMarker = false;
   #hasWriteFailed = false;
@@ -52,9 +62,23 @@ export class DamageAlarm {
     this.onDamage();
   }
 
-  beginServing(): Promise<void> {
+  beginServing(role: "leader" | "follower"): Promise<void> {
     this.servedUntilMs = Infinity;
-    return this.#save({ servedSince: this.record.servedSince || dateOf(this.clock) });
+    const now = dateOf(this.clock);
+    const ledSince = role === "leader" ? now : "";
+    return this.#save({ servedSince: this.record.servedSince || now, ledSince });
+  }
+
+  /**
+   * After a crash: a wall-clock time before every change whose WAL the node may not have synced.
+   * Null if the node was a follower, which proposes no changes.
+   */
+  get unsyncedChangesSinceMs(): number | null {
+    const { ledSince, servedSince } = this.record;
+    if (ledSince === "") return null;
+    // The node was still running at `servedSince`, which can be much later than `ledSince`.
+    const runningMs = Date.parse(servedSince) || 0;
+    return Math.max(Date.parse(ledSince), runningMs - UNSYNCED_CHANGE_AGE_MS_MAX);
   }
 
   /** Returns the function to call if the check finds all pages intact. */

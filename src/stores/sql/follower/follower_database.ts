@@ -132,7 +132,7 @@ export class FollowerDatabase {
       const wal = await this.#openWal();
       // SQLite does not verify the node's page checksums. The alarm records when SQLite uses the
       // file, so that it can report the affected period if damage is found later.
-      await damageAlarm?.beginServing();
+      await damageAlarm?.beginServing("follower");
       // `#openWal` has left a fake first page in the WAL, so the real one must be published.
       this.#unpublishedPages.add(FIRST_PAGE);
       machine.changedPages = { add: (number) => this.#addUnpublishedPage(number) };

@@ -132,7 +132,7 @@ export class OpenDatabase {
       this.#startFlush(this.#files.flush({ written }).catch(failed));
     });
     await checked;
-    if (!this.isEnded) await this.#files.context.damageAlarm?.beginServing();
+    if (!this.isEnded) await this.#files.context.damageAlarm?.beginServing("leader");
     const { pool } = this.scheduler;
     const timer = clock.setTimer(() => this.end(), START_TIMEOUT_MS);
     // An empty checkpoint proves that SQLite runs, and creates the WAL before any reader starts.

@@ -69,6 +69,10 @@ export class SyncedFile {
     this.#watch = await this.file.watchWriteBacks?.() ?? null;
   }
 
+  get hasWatch(): boolean {
+    return this.#watch !== null;
+  }
+
   /** Treats a failure that the watch has seen like a failed sync. */
   checkWatch(): void {
     const error = this.#watch?.takeFailure() ?? null;

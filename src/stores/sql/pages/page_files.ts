@@ -169,6 +169,7 @@ export class PageFiles {
   async load(): Promise<Uint8Array | null> {
     const { files, dataPath } = this.context;
     await this.syncs.database.startWatch();
+    await this.#syncAfterCrash();
     await this.removeWal();
     // After a crash of the process, the record may be visible but not durable.
     await files.syncDirectory(dataPath);
@@ -182,6 +183,23 @@ export class PageFiles {
     this.journal.adopt(this.#pagesInUse());
     await this.journal.keepOnly(this.#pagesInUse());
     return mark;
+  }
+
+  /**
+   * Without a watch, only a sync reveals that a change can derive from lost pages. A leader that has
+   * left its WAL has crashed before that sync, but Linux still reports the failure to a new descriptor.
+   */
+  async #syncAfterCrash(): Promise<void> {
+    const { syncs } = this;
+    const sinceMs = this.context.damageAlarm?.unsyncedChangesSinceMs ?? null;
+    if (sinceMs === null || syncs.database.hasWatch || await this.walBytes() === 0) return;
+    // The crash may have left only the WAL, without its index.
+    await this.openWal(() => {}).catch(() => {});
+    for (const file of [syncs.database, syncs.wal, syncs.walIndex]) {
+      file?.noteProposal(sinceMs);
+      // The file itself reports a failure.
+      await file?.sync().catch(() => {});
+    }
   }
 
   /** Opens the WAL and its index for their syncs. `onFailure` must end SQLite. */
