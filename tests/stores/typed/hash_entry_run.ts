@@ -169,14 +169,19 @@ class HashEntryRun {
     }
   }
 
+  #store(node: SimulatedNode | null, publishes: boolean): void {
+    if (!node?.running) return;
+    REGISTER.client(node.running.raft).store(publishes, REQUEST)
+      .then((stored) => this.#onReleased("a result", stored), () => {});
+  }
+
   /** Most pauses are shorter than a commit, so that requests and faults overlap with commits. */
   async #load(count: number): Promise<void> {
     const [prng, { cluster }] = [this.#prng, this.#world];
     for (let at = 0; at < count; at += 1) {
-      const [writer, reader] = [cluster.leader, prng.pick(cluster.servers)]
-        .map((node) => node?.running && REGISTER.client(node.running.raft));
-      writer?.store(prng.chance(0.3), REQUEST)
-        .then((stored) => this.#onReleased("a result", stored), () => {});
+      this.#store(cluster.leader, prng.chance(0.3));
+      const { running } = prng.pick(cluster.servers);
+      const reader = running && REGISTER.client(running.raft);
       reader?.last({ ...REQUEST, consistency: prng.pick(["linearizable", "lease"]) })
         .then((stored) => this.#onReleased("a read", stored), () => {});
       await this.#pass(prng.range(0, prng.pick([2, 2, 10, 600])));
@@ -186,6 +191,7 @@ class HashEntryRun {
   async #injectFault(): Promise<void> {
     const [prng, { cluster, world }] = [this.#prng, this.#world];
     await this.#load(prng.range(5, 20));
+    if (prng.chance(0.7)) await this.#untilResultIsHeld();
     const node = (prng.chance(0.6) ? cluster.leader : null) ?? prng.pick(cluster.nodes);
     const fault = prng.pick(FAULTS);
     if (fault === "crash") cluster.crash(node, prng.pick(["kill", "power_loss"]));
@@ -205,18 +211,24 @@ class HashEntryRun {
     cluster.startAll();
   }
 
-  /** Large rejected commands would not reach the log, so this sends many small ones. */
+  /** Stops between the commit of a command and that of its hash entry, if the leader gets there. */
+  async #untilResultIsHeld(): Promise<void> {
+    const world = this.#world;
+    const { leader } = world.cluster;
+    if (!leader?.running) return;
+    this.#store(leader, false);
+    const endMs = world.nowMs + 100;
+    await world.until(() => leader.rules.longestHoldMs > 0 || world.nowMs >= endMs);
+  }
+
+  /** The commands use up the space that the log has preallocated. */
   async #fillDisks(nodes: readonly SimulatedNode[]): Promise<void> {
     for (const { id, machine: { disk } } of nodes) {
       disk.faults.capacityBytes = disk.usedBytes;
       if (this.#code.size > 0) this.#mayNeedRejoin.add(id);
     }
     for (let burst = 0; burst < 6; burst += 1) {
-      const raft = this.#world.cluster.leader?.running?.raft;
-      for (let at = 0; raft && at < 100; at += 1) {
-        REGISTER.client(raft).store(false, REQUEST)
-          .then((stored) => this.#onReleased("a result", stored), () => {});
-      }
+      for (let at = 0; at < 100; at += 1) this.#store(this.#world.cluster.leader, false);
       await this.#load(3);
     }
   }
