@@ -4,6 +4,7 @@
  *
  * - No result, read or effect precedes the hash entry that covers it.
  * - A value that has left the cluster never changes.
+ * - No snapshot has an uncovered state, unless a disk was full.
  * - Every held response ends.
  * - No node is outvoted, and none is stuck while all nodes run the same code.
  * - The code that first ran the commands repairs every stuck node.
@@ -58,6 +59,17 @@ function isCovered({ watch }: SimulatedNode, index: Index): boolean {
     .some((entry) => entry.index > index && entry.index <= watch.lastApplied && isHashEntry(entry));
 }
 
+/** True if the node's log shows a command between its last hash entry and its snapshot. */
+function hasUncoveredSnapshot({ running, watch }: SimulatedNode): boolean {
+  const snapshotIndex = running?.status().snapshotIndex ?? 0;
+  const entries = watch.log.entries.filter(({ index }) => index <= snapshotIndex);
+  const hashAt = entries.findLastIndex(isHashEntry);
+  return hashAt >= 0 &&
+    entries.slice(hashAt).some(({ payloadHash }) =>
+      payloadHash.startsWith(`${EntryKind.command}:`)
+    );
+}
+
 class HashEntryRun {
   readonly #prng: Prng;
   readonly #world: ClusterWorld;
@@ -69,7 +81,7 @@ class HashEntryRun {
   readonly #released = new Map<Index, number>();
   readonly #stuck = new Set<number>();
   /** A node with a full log may take a snapshot of an uncovered state. Only a rejoin repairs it. */
-  readonly #mayNeedRejoin = new Set<number>();
+  readonly #hadFullDisk = new Set<number>();
   readonly #violations: string[] = [];
   #randomCount = 0;
 
@@ -163,7 +175,7 @@ class HashEntryRun {
   async #pass(durationMs: number): Promise<void> {
     const world = this.#world;
     await world.pass(durationMs);
-    assert.deepEqual(this.#violations, []);
+    assert.ok(this.#violations.length === 0, this.#violations[0]);
     for (const { id, rules } of world.cluster.servers) {
       assert.ok(rules.longestHoldMs < HELD_MS_MAX, `node ${id} does not end a held response`);
     }
@@ -185,6 +197,9 @@ class HashEntryRun {
       reader?.last({ ...REQUEST, consistency: prng.pick(["linearizable", "lease"]) })
         .then((stored) => this.#onReleased("a read", stored), () => {});
       await this.#pass(prng.range(0, prng.pick([2, 2, 10, 600])));
+    }
+    for (const node of cluster.servers.filter(({ id }) => !this.#hadFullDisk.has(id))) {
+      assert.ok(!hasUncoveredSnapshot(node), `node ${node.id} has saved an uncovered state`);
     }
   }
 
@@ -225,7 +240,7 @@ class HashEntryRun {
   async #fillDisks(nodes: readonly SimulatedNode[]): Promise<void> {
     for (const { id, machine: { disk } } of nodes) {
       disk.faults.capacityBytes = disk.usedBytes;
-      if (this.#code.size > 0) this.#mayNeedRejoin.add(id);
+      this.#hadFullDisk.add(id);
     }
     for (let burst = 0; burst < 6; burst += 1) {
       for (let at = 0; at < 100; at += 1) this.#store(this.#world.cluster.leader, false);
@@ -237,7 +252,7 @@ class HashEntryRun {
   async #untilServing(): Promise<void> {
     const world = this.#world;
     const { cluster } = world;
-    const isLost = ({ id }: SimulatedNode) => this.#stuck.has(id) && this.#mayNeedRejoin.has(id);
+    const isLost = ({ id }: SimulatedNode) => this.#stuck.has(id) && this.#hadFullDisk.has(id);
     for (let tries = 0;; tries += 1) {
       assert.ok(tries < 40, `the cluster does not serve; stuck: ${[...this.#stuck]}`);
       // The hash entry for a command may have arrived only after the node had applied it.
