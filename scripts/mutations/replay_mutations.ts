@@ -87,6 +87,7 @@ export const replayMutations: readonly Mutation[] = [
     file: "src/core/driver/checks/hash_entries.ts",
     find: "if (consensus.isLeader && !consensus.isOutOfSpace) return this.#armTimer();",
     replace: "return;",
+    seedFactor: 3,
     simulator: "hashEntries",
   },
   {

@@ -12,6 +12,7 @@
 import assert from "node:assert/strict";
 import { z } from "zod";
 import { StateMachineError } from "../../../src/base/errors.ts";
+import { STATE_HASH_INTERVAL_MS } from "../../../src/base/limits.ts";
 import { EntryKind, HASH_ENTRY_FORMAT, type Index } from "../../../src/base/types.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import type { ObservedEntry } from "../../../src/tools/simulator/checkers/raft_properties.ts";
@@ -118,7 +119,8 @@ class HashEntryRun {
       const code = this.#prng.pick(["edited", "random"] as const);
       const share = this.#prng.pick([0.3, 0.7, 1]);
       await this.#load(10);
-      this.#deploy(cluster.servers.filter(() => this.#prng.chance(share)), code);
+      if (this.#prng.chance(0.4)) await this.#deployToIdleFollowers(code);
+      else this.#deploy(cluster.servers.filter(() => this.#prng.chance(share)), code);
       await this.#injectFault();
       await this.#injectFault();
       this.#deploy(cluster.servers, "original");
@@ -170,6 +172,20 @@ class HashEntryRun {
       cluster.crash(node, this.#prng.pick(["kill", "power_loss"]));
     }
     cluster.startAll();
+  }
+
+  /**
+   * The followers have nothing to replay, so they first differ at a new command. After the pause,
+   * the nodes are due to compare their hashes at that command.
+   */
+  async #deployToIdleFollowers(code: Code): Promise<void> {
+    const { cluster } = this.#world;
+    await this.#pass(1_000);
+    const followers = cluster.servers.filter((node) => node !== cluster.leader);
+    for (const { running } of followers) running?.raft.triggerSnapshot().catch(() => {});
+    await this.#pass(500);
+    this.#deploy(followers, code);
+    await this.#pass(STATE_HASH_INTERVAL_MS);
   }
 
   async #pass(durationMs: number): Promise<void> {
