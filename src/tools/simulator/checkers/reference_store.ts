@@ -12,7 +12,7 @@ import { isSameBytes } from "../../../base/bytes.ts";
 import { HISTORY_CHANGES_DEFAULT } from "../../../base/limits.ts";
 import { comesBefore, toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { ApplyContext } from "../../../core/state_machine/state_machine.ts";
-import type { Bytes, Index, LogTimeMs } from "../../../base/types.ts";
+import { type Bytes, FORMAT_MIN, type Index, type LogTimeMs } from "../../../base/types.ts";
 import { decodeKvResult, encodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
 import type {
   KvChange,
@@ -54,6 +54,8 @@ export class ReferenceStore {
   lastIndex: Index = 0;
   /** The first revision in the nodes' history. Null until a node has enabled its history. */
   firstHistoryRevision: Index | null = null;
+  /** The newest data format that any node has applied. */
+  format: number = FORMAT_MIN;
   /** A violation message, set if a node read its state while an entry was only partly applied. */
   tornReadMessage: string | null = null;
   readonly #changesByKey = new Map<string, KvChange[]>();

@@ -108,6 +108,7 @@ class ObservedStore extends KeyValueStore {
 
   override useFormat(format: Format): void {
     super.useFormat(format);
+    this.#referenceStore.format = Math.max(this.#referenceStore.format, format);
     if (this.history.isOn) this.#referenceStore.firstHistoryRevision ??= this.history.keptFrom;
   }
 }

@@ -10,6 +10,7 @@ import { hostOf } from "../../../base/address.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
 import { fromByteString, toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { Applied } from "../../../base/errors.ts";
+import { CHOSEN_IDS_FORMAT } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { API_PORT, ETCD_PORT, SMALL_CHOSEN_ID_LIMITS } from "../cluster/simulated_cluster.ts";
 import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
@@ -60,9 +61,12 @@ export class SimulatedGatewayWriter extends MixedClient {
     while (!this.stopping) {
       const isEtcd = worker.prng.chance(0.5);
       const value = `${isEtcd ? "etcd" : "http"} ${this.calledCount += 1}`;
+      // In an earlier format, a chosen key is forgotten together with its result.
+      const choosesKey = this.calledCount % CHOSEN_KEY_EVERY === 0 &&
+        this.options.referenceStore.format >= CHOSEN_IDS_FORMAT;
       const outcome = isEtcd
         ? await this.#putEtcd(value)
-        : this.calledCount % CHOSEN_KEY_EVERY === 0
+        : choosesKey
         ? await this.#putTwice(value)
         : await this.#putHttp(value);
       if (outcome !== null) this.#writeOutcomes.set(value, outcome);
