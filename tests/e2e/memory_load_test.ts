@@ -40,8 +40,8 @@ const BURST_BYTES_MAX = 300_000_000;
 
 const UPLOADS = /write|grow|values/i;
 
-/** A node that stalls for this long loses the lock. A busy machine delays it for much less. */
-const LOCK_TTL_MS = 20_000;
+/** A renewal may take up to 25 seconds, which leaves room for a busy machine. */
+const LOCK_TTL_MS = 60_000;
 
 /** The codes of errors that no load may cause. */
 const FAULTS = ["internal", "invalid_request", "protocol", "bad_data", "denied"];
@@ -185,6 +185,7 @@ async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[])
 
   if (lock !== null) {
     assert.equal(lock.lost.aborted, false, `the lock was lost: ${lock.lost.reason}`);
+    await keys.keepLeaseAlive(lock.leaseId);
     await lock.release();
   }
   if (store === "keys") await keys.deletePrefix("grown/");

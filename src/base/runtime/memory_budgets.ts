@@ -31,7 +31,7 @@ const SHARES = {
   /** Requests that have made no progress. */
   stalledRequests: 1 / 16,
   /** The start of the HTTP/1.1 bodies that wait for `requests`. */
-  waitingBodies: 1 / 4,
+  waitingBodies: 1 / 6,
   /** The objects that parsing one JSON request creates. */
   parsedRequest: 1 / 4,
   /** The open calls of one HTTP/2 connection. */
@@ -57,7 +57,7 @@ const SHARES = {
   /** The etcd ranges that are being read. */
   ranges: 1 / 8,
   /** The first pages of the etcd ranges that wait for their turn. */
-  waitingRanges: 1 / 8,
+  waitingRanges: 1 / 16,
   /** Open watches and subscriptions. */
   watches: 1 / 8,
   /** The changes that etcd watches collect for one response. */
@@ -74,7 +74,10 @@ const SHARES = {
 
 export type Budget = keyof typeof SHARES;
 
-const GUARANTEED_PART = 1 / 4;
+const GUARANTEED_PART = 1 / 8;
+
+/** Other budgets and garbage need the free memory too, so one budget may take only this part. */
+const SPARE_PART = 1 / 3;
 
 /** This much fits every budget, so that a light load never reads the gauge. */
 const UNCHECKED_BYTES = 256 * 1024;
@@ -124,7 +127,8 @@ export class MemoryBudgets {
     if (bytes <= UNCHECKED_BYTES) return true;
     const bytesMax = this.bytesMax(budget);
     if (bytes <= GUARANTEED_PART * bytesMax) return true;
-    return bytes <= bytesMax && bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+    const spareBytes = spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+    return bytes <= Math.min(bytesMax, SPARE_PART * spareBytes);
   }
 }
 

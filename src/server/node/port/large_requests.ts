@@ -36,6 +36,8 @@ const FIX = "retry later, send fewer large requests at once, or raise the node's
 export interface LargeRequest {
   /** Reports the total number of bytes that have arrived. */
   received(bytes: number): void;
+  /** Counts more data of a waiting request. Returns the reason for a rejection, or null. */
+  holdWhileWaiting(bytes: number): string | null;
   /** Call this after the response, or if the request has ended otherwise. It is idempotent. */
   release(): void;
 }
@@ -56,7 +58,7 @@ interface Entry {
   /** The received bytes at the latest progress. */
   receivedBytes: number;
   /** The part of the body that is in memory while the request waits. */
-  readonly waitingBytes: number;
+  waitingBytes: number;
   /** The time of the arrival, of the start, or of the latest progress. */
   atMs: number;
   /** The time of the first progress. */
@@ -71,7 +73,7 @@ export function bytesToAdmit(expectedBytes: number, receivedBytes: number): numb
   return isLarge ? expectedBytes : Math.min(expectedBytes, LARGE_BODY_BYTES);
 }
 
-const UNTRACKED: LargeRequest = { received: () => {}, release: () => {} };
+const UNTRACKED: LargeRequest = { received: () => {}, holdWhileWaiting: () => null, release: () => {} };
 
 export class LargeRequests {
   /** The node sets these two fields when it starts. */
@@ -145,6 +147,11 @@ export class LargeRequests {
         const isSlow = nowMs - entry.firstProgressMs >= SLOW_UPLOAD_MS;
         const isEnding = entry.bytes - bytes < LARGE_BODY_BYTES;
         if (!isSlow || isEnding) entry.atMs = nowMs;
+      },
+      holdWhileWaiting: (bytes) => {
+        entry.waitingBytes += bytes;
+        this.#waitingBytes += bytes;
+        return this.#budgets.fits("waitingBodies", this.#waitingBytes) ? null : this.#reject(entry);
       },
       release: () => {
         if (!this.#remove(entry)) return;

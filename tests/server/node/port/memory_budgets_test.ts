@@ -22,10 +22,10 @@ function smallNode(usedMib: number) {
 }
 
 describe("A node of 256 MiB", () => {
-  it("grants a whole share only while that memory is free", () => {
+  it("grants a whole share only while enough memory is free", () => {
     const fitting = (usedMib: number) =>
-      [8, 9, 32, 33].filter((mib) => smallNode(usedMib).budgets.fits("ranges", mib * MIB));
-    assert.deepEqual([fitting(50), fitting(230)], [[8, 9, 32], [8]]);
+      [4, 5, 32, 33].filter((mib) => smallNode(usedMib).budgets.fits("ranges", mib * MIB));
+    assert.deepEqual([fitting(50), fitting(230)], [[4, 5, 32], [4]]);
   });
 
   it("counts logged commands until they are applied, and still accepts a renewal", () => {
@@ -51,14 +51,15 @@ describe("A node of 256 MiB", () => {
   it("delays medium HTTP bodies, and rejects those for which it has no memory", () => {
     const { largeRequests } = smallNode(230).memory;
     const request = post("x".repeat(100_000));
-    const states = Array.from({ length: 180 }, () => {
-      const peer = new Http1Peer(undefined, { largeRequests });
+    const peers = Array.from({ length: 90 }, () => new Http1Peer(undefined, { largeRequests }));
+    const states = peers.map((peer) => {
       peer.send(request);
       return peer.stream.isPaused ? "waiting" : peer.read().slice(9, 12) || "running";
     });
-    const more = Array.from({ length: 30 }, () => largeRequests.enqueue(1e5, 1e5, () => {}));
-    assert.deepEqual([states[0], states.indexOf("waiting")], ["running", 27]);
-    assert.equal(typeof more.at(-1), "string");
+    assert.deepEqual(["running", "waiting", "503"].map((one) => states.indexOf(one)), [0, 27, 82]);
+    // A socket can deliver data although it is paused.
+    peers[27]!.send(request);
+    assert.match(peers[27]!.read(), /^HTTP\/1.1 503 /);
   });
 
   it("holds back responses for unsent data, and disconnects only the stalled reader", () => {

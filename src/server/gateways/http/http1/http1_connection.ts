@@ -139,6 +139,11 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
     // Drop pipelined data, because the connection closes after the current response.
     if (isPipelined && this.#isStopping) return;
+    // A paused socket can still deliver data, above all after its client has disconnected. The
+    // reader's buffer grows by doubling.
+    const rejection = this.#isAwaitingMemory && this.#largeRequest!.holdWhileWaiting(2 * chunk.length);
+    if (rejection) this.#exchange!.refuse(rejection);
+    if (this.#isClosed) return;
     this.#reader.push(chunk);
     this.#read();
   }
@@ -233,6 +238,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     } finally {
       this.#isReading = false;
     }
+    if (this.#reader.unparsedBytes === 0) this.#reader.discardInput();
     const needsInput = this.#exchange === null
       ? !this.#isWriteBufferFull
       : !this.#isRequestComplete && !this.#isAwaitingMemory;
@@ -365,6 +371,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #finishClose(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    // The socket may linger.
+    this.#reader.discardInput();
+    this.#waitingPart = null;
     this.#releaseLargeRequest();
     this.#updateHeaderTimer();
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {

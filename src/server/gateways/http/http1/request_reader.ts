@@ -102,6 +102,13 @@ export class RequestReader {
     return this.#bytes.length - this.#readOffset;
   }
 
+  /** Drops all input, so that an idle or closed connection does not retain its last chunk. */
+  discardInput(): void {
+    this.#bytes = NO_BYTES;
+    this.#joinBuffer = NO_BYTES;
+    this.#readOffset = 0;
+  }
+
   /** Never overwrites earlier input, because `next` returns body chunks as views of it. */
   push(chunk: Uint8Array): void {
     const { unparsedBytes } = this;
