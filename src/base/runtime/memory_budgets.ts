@@ -44,6 +44,8 @@ const SHARES = {
   forwarded: 1 / 16,
   /** Recent log entries, for replication and for applying. */
   tailCache: 1 / 16,
+  /** The results of one time slice, before the gateways have encoded them. */
+  readSlice: 1 / 256,
   /** Reads wait while the unsent data of all connections exceeds this. */
   unsentReads: 1 / 16,
   /** Watches pause while the unsent data exceeds this. */

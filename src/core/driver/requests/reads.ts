@@ -133,6 +133,7 @@ export class Reads {
   readonly #deferredQueries = new FairQueue<DeferredQuery>();
   #isMemoryCheckScheduled = false;
   readonly #budgets: MemoryBudgets;
+  readonly #sliceBytesMax: number;
   /** The result bytes and the time used in the current time slice. */
   #sliceUsedBytes = 0;
   #sliceUsedMs = 0;
@@ -154,6 +155,7 @@ export class Reads {
     this.#driver = driver;
     this.#parts = parts;
     this.#budgets = options.budgets ?? NO_BUDGETS;
+    this.#sliceBytesMax = Math.min(READS_SERVED_BYTES_MAX, this.#budgets.bytesMax("readSlice"));
     this.#limit = options.gate.handlerLimit ?? null;
     // Start at a random id, so that a response from before a restart cannot match a new read.
     this.#nextReadId = options.random.uint32() * 65536 + 1;
@@ -287,7 +289,7 @@ export class Reads {
   }
 
   get #isSliceOver(): boolean {
-    return this.#sliceUsedBytes >= READS_SERVED_BYTES_MAX || this.#sliceUsedMs >= MACHINE_SLICE_MS;
+    return this.#sliceUsedBytes >= this.#sliceBytesMax || this.#sliceUsedMs >= MACHINE_SLICE_MS;
   }
 
   /** After the time slice is used up, even a query that needs no confirmation must queue. */
@@ -352,7 +354,7 @@ export class Reads {
         }
       },
       isLast: (result) =>
-        result instanceof Uint8Array && (bytes += result.length) >= READS_SERVED_BYTES_MAX,
+        result instanceof Uint8Array && (bytes += result.length) >= this.#sliceBytesMax,
     });
     this.#sliceUsedMs += clock.nowMs() - startMs;
     const left = batch.splice(results.length);
@@ -517,11 +519,11 @@ export class Reads {
     }, MEMORY_CHECK_MS);
   }
 
-  /** Resumes at most one slice of queries, because the results of more might not fit. */
+  /** Resumes few queries, because a gateway reports the size of its responses only afterwards. */
   #resumeDeferred(): void {
     const nowMs = this.#options.clock.nowMs();
     let bytes = 0;
-    while (this.#deferredQueries.size > 0 && bytes < READS_SERVED_BYTES_MAX) {
+    while (this.#deferredQueries.size > 0 && bytes < this.#sliceBytesMax) {
       const query = this.#deferredQueries.peek();
       const isLate = nowMs - query.arrivedAtMs >= MEMORY_WAIT_MS_MAX;
       const hasRoom = this.#options.responses!.hasRoom("unsentReads");

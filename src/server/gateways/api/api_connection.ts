@@ -110,6 +110,7 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       acceptsCalls: () => false,
       largeRequests: port.memory.largeRequests,
+      responses: port.memory.responses,
       idleBufferBytes: port.memory.idleBufferBytes,
       errorPage: (status, reason, request) =>
         streamErrorPage(status, reason, request) ?? errorPage(status, reason),

@@ -125,9 +125,7 @@ export class ClusterCalls {
       if (signal?.aborted) throw new AbortedError(signal, "no");
       const sentAtMs = clock.nowMs();
       try {
-        const reply = await call!(request, signal);
-        this.#options.responses?.add(reply.length);
-        return reply;
+        return await call!(request, signal);
       } catch (error) {
         if (!isRetryable(error)) throw error;
         const nowMs = clock.nowMs();

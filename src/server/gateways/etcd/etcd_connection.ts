@@ -35,7 +35,7 @@ export interface EtcdConnectionOptions
   /** The memory limit that all connections share. */
   readonly memory:
     & Pick<MemoryLimit, "startChecks" | "isReached" | "largeRequests">
-    & Partial<Pick<MemoryLimit, "budgets" | "idleBufferBytes">>;
+    & Partial<Pick<MemoryLimit, "budgets" | "idleBufferBytes" | "responses">>;
   /** The host names that a request without TLS may use. Null allows every name. */
   readonly knownHosts: (() => readonly string[]) | null;
 }
@@ -69,6 +69,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
       handler: this,
       isMemoryFull: () => memory.isReached,
       largeRequests: memory.largeRequests,
+      responses: memory.responses,
       idleBufferBytes: memory.idleBufferBytes,
       streamsBytesMax: memory.budgets?.bytesMax("streams"),
       received: () => {

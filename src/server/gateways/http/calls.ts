@@ -134,6 +134,8 @@ export interface HttpOptions {
   readonly largeRequests?: LargeRequests;
   /** The output buffer that an HTTP/1.1 connection retains between responses. Default: 64 KiB. */
   readonly idleBufferBytes?: number | undefined;
+  /** Counts what HTTP/1.1 sends, because JSON can be several times as large as the data in it. */
+  readonly responses?: { add(bytes: number): void } | undefined;
   /** Limits the concurrent calls of an HTTP/2 connection. Default: only their number is limited. */
   readonly streamsBytesMax?: number | undefined;
   /**

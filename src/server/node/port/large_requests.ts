@@ -73,7 +73,11 @@ export function bytesToAdmit(expectedBytes: number, receivedBytes: number): numb
   return isLarge ? expectedBytes : Math.min(expectedBytes, LARGE_BODY_BYTES);
 }
 
-const UNTRACKED: LargeRequest = { received: () => {}, holdWhileWaiting: () => null, release: () => {} };
+const UNTRACKED: LargeRequest = {
+  received: () => {},
+  holdWhileWaiting: () => null,
+  release: () => {},
+};
 
 export class LargeRequests {
   /** The node sets these two fields when it starts. */

@@ -48,9 +48,11 @@ const UNREADABLE: RequestHead = {
   expectsContinue: false,
 };
 
-export interface Http1Options
-  extends
-    Pick<HttpOptions, "clock" | "closed" | "errorPage" | "largeRequests" | "idleBufferBytes"> {
+export interface Http1Options extends
+  Pick<
+    HttpOptions,
+    "clock" | "closed" | "errorPage" | "largeRequests" | "idleBufferBytes" | "responses"
+  > {
   readonly handler: { http(exchange: Http1Exchange): void };
   /** Limits the request line and headers. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
@@ -141,7 +143,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (isPipelined && this.#isStopping) return;
     // A paused socket can still deliver data, above all after its client has disconnected. The
     // reader's buffer grows by doubling.
-    const rejection = this.#isAwaitingMemory && this.#largeRequest!.holdWhileWaiting(2 * chunk.length);
+    const rejection = this.#isAwaitingMemory &&
+      this.#largeRequest!.holdWhileWaiting(2 * chunk.length);
     if (rejection) this.#exchange!.refuse(rejection);
     if (this.#isClosed) return;
     this.#reader.push(chunk);
@@ -200,7 +203,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   /** Pauses reading if too much output is unsent. */
   flush(): void {
     if (this.#isClosed) return;
+    const { length } = this.builder;
     this.builder.sendTo(this.#stream);
+    if (length > SMALL_MESSAGE_BYTES) this.#options.responses?.add(length);
     if (this.#isWriteBufferFull || this.#stream.writeBufferedBytes <= WATCH_UNREAD_BYTES_MAX) {
       return;
     }
