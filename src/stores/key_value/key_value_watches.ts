@@ -31,6 +31,7 @@ import {
   WATCHES_MAX,
 } from "../../base/limits.ts";
 import type { Bytes, Index } from "../../base/types.ts";
+import { SMALL_MESSAGE_BYTES } from "../../base/runtime/memory_budgets.ts";
 import { decodeKvWatch, encodeKvResult } from "../../core/wire/messages/kv_codec.ts";
 import type { KvChange, KvItem, KvWatch } from "../../core/wire/messages/kv_messages.ts";
 import { comesBefore, toByteString } from "../../core/state_machine/byte_string.ts";
@@ -505,23 +506,28 @@ export class KeyValueWatches implements MachineWatches {
     let active = groups;
     for (let at = 0; at < numbers.length;) {
       const changeNumber = numbers[at]!;
-      active = active.filter((group) => {
+      const mayDeliver = (group: WatchGroup): boolean => {
         const { takesMore } = group.reader;
         if (!takesMore) {
           this.#markUnsynced(group, { changeNumber, revision: history.revisionOf(changeNumber) });
         }
         return takesMore;
-      });
+      };
+      active = active.filter(mayDeliver);
       if (active.length === 0) return;
       const changes = this.#changesForMessage(numbers, at, active[0]!.topic.withPrevious);
       at += changes.length;
       // A revision is reported as complete only with its last change.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
       const result = encodeKvResult({ type: "changes", revision: before - 1, changes });
-      for (const { reader, watches } of active) {
-        this.#sentCount += changes.length * watches.length;
-        reader.told(watches, result);
-      }
+      // Each reader makes its own copy, so a large message can use up the memory that they share.
+      const isLarge = result.length > SMALL_MESSAGE_BYTES;
+      active = active.filter((group) => {
+        if (isLarge && !mayDeliver(group)) return false;
+        this.#sentCount += changes.length * group.watches.length;
+        group.reader.told(group.watches, result);
+        return true;
+      });
     }
   }
 
