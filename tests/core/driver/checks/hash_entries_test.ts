@@ -4,7 +4,7 @@ import { HASH_ENTRY_FORMAT } from "../../../../src/base/types.ts";
 import { hasReasonCode } from "../../../../src/base/reason_codes.ts";
 import { ENDINGS, runHarmlessEdits, runLoneEdit } from "../../../stores/typed/pair_run.ts";
 import { PAIR_SEEDS, seedsOf } from "../../../kit/slice.ts";
-import { TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { DETECTION_MS, IDS, TypedWorld } from "../apply/typed_world.ts";
 
 const EDITED = typedMachine(() => 2);
@@ -126,6 +126,20 @@ describe("hash entries", () => {
     for (const id of IDS) {
       assert.deepEqual(await world.valuesAt(id), [...acknowledged as number[], 1]);
     }
+  });
+
+  it("let two servers without a witness copy the leader's state to a new cluster", async () => {
+    const world = await storedOnce(2, nondeterministic());
+    const acknowledged = await world.valuesAt(1);
+    await world.execOn(1, "snapshot save FILE");
+    world.kill(1, 2);
+    await world.execOn(1, "snapshot restore FILE --data NEW_DIR --id 1");
+    world.definitions.clear();
+    for (const id of [1, 2]) {
+      world.up(id, `--id ${id} --data NEW_DIR ${TYPED} ${id > 1 ? JOIN : ""}`);
+    }
+    await world.ready(2);
+    assert.deepEqual(await world.valuesAt(2), acknowledged);
   });
 
   it("let a leader that alone is stuck transfer its leadership under load", async () => {
