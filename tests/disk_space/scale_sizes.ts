@@ -26,6 +26,7 @@ const SIZES: Record<string, string> = {
   "pages/page_journal.ts": "MEMORY_PAGES_MAX MOVED_PAGES_MAX slotsKept",
   "pages/file_syncs.ts": "JOURNAL_SYNC_BYTES DATABASE_SYNC_BYTES",
   "driver/history_discard.ts": "HISTORY_BYTES_MIN",
+  "key_value/history_commands.ts": "TEMPORARY_BYTES_BASE",
 };
 
 interface Build {

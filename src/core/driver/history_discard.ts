@@ -30,6 +30,8 @@ export class HistoryDiscard {
   #timer: TimerHandle | null = null;
   /** The number of proposed commands that have no outcome yet. */
   #pendingCount = 0;
+  /** The last term in which this node has found no incomplete discard of an earlier leader. */
+  #checkedTerm = 0;
   #isStopped = false;
 
   constructor(options: HistoryDiscardOptions, driver: Inbox & DriverView) {
@@ -42,7 +44,25 @@ export class HistoryDiscard {
     if (this.#timer !== null || !this.#wouldHelp) return;
     this.#timer = this.#options.clock.setTimer(() => {
       this.#timer = null;
-      if (this.#wouldHelp) this.#propose();
+      if (this.#wouldHelp) this.#discard();
+    }, DELAY_MS);
+  }
+
+  /** Restores the limits of the history if an earlier leader's discard has left them lowered. */
+  repairIfIncomplete(): void {
+    const { term, appliedTerm } = this.#driver;
+    if (term === this.#checkedTerm || appliedTerm !== term || this.#timer !== null) return;
+    const { clock, consensus, gate: { store: { history } }, logger } = this.#options;
+    const isNeeded = consensus.isLeader && (history?.repairCommand() ?? null) !== null;
+    if (!isNeeded) return void (this.#checkedTerm = term);
+    this.#timer = clock.setTimer(() => {
+      this.#timer = null;
+      const command = history!.repairCommand();
+      if (command === null || !this.#canPropose || !this.#isLogApplied) return;
+      this.#propose([command], () => {
+        const fields = { event: "history_limit_restored" };
+        logger.warn("Restored the history's limit, which an earlier leader had lowered", fields);
+      });
     }, DELAY_MS);
   }
 
@@ -55,31 +75,43 @@ export class HistoryDiscard {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
   }
 
-  get #wouldHelp(): boolean {
-    const { consensus, gate: { store: { history } } } = this.#options;
-    const canPropose = consensus.isLeader && !consensus.isOutOfSpace && !this.#isStopped;
-    if (history === null || !canPropose || this.#pendingCount > 0) return false;
-    return history.bytes() >= HISTORY_BYTES_MIN;
+  get #canPropose(): boolean {
+    const { isLeader, isOutOfSpace } = this.#options.consensus;
+    return isLeader && !isOutOfSpace && !this.#isStopped && this.#pendingCount === 0;
   }
 
-  #propose(): void {
-    const { consensus, gate, logger, random } = this.#options;
+  get #isLogApplied(): boolean {
+    return this.#driver.readableIndex === this.#options.consensus.lastIndex;
+  }
+
+  get #wouldHelp(): boolean {
+    const { history } = this.#options.gate.store;
+    return history !== null && this.#canPropose && history.bytes() >= HISTORY_BYTES_MIN;
+  }
+
+  #discard(): void {
+    const { gate, logger } = this.#options;
     const history = gate.store.history!;
-    const { readableIndex, logTimeMs } = this.#driver;
-    const commands = history.discardCommands(gate.format, readableIndex === consensus.lastIndex);
     const bytesBefore = history.bytes();
+    this.#propose(history.discardCommands(gate.format, this.#isLogApplied), () => {
+      const bytes = bytesBefore - history.bytes();
+      if (bytes <= 0) return;
+      const fields = { event: "history_discarded", bytes };
+      logger.warn("Discarded the history of the keys to free disk space or memory", fields);
+    });
+  }
+
+  #propose(commands: readonly Uint8Array[], onApplied: () => void): void {
     const sink: ProposalSink = {
       isInternal: true,
       proposalApplied: () => {
         this.#pendingCount -= 1;
-        const bytes = bytesBefore - history.bytes();
-        if (this.#pendingCount > 0 || bytes <= 0) return;
-        const fields = { event: "history_discarded", bytes };
-        logger.warn("Discarded the history of the keys to free disk space or memory", fields);
+        if (this.#pendingCount === 0) onApplied();
       },
       proposalFailed: () => void (this.#pendingCount -= 1),
     };
-    const ids = new RequestIds(random);
+    const { logTimeMs } = this.#driver;
+    const ids = new RequestIds(this.#options.random);
     const proposals = commands
       .map((command) => ({ commandId: ids.next(logTimeMs), command, sink, correlationId: 0 }));
     const count = this.#pendingCount = proposals.length;

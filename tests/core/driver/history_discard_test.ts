@@ -42,6 +42,28 @@ describe("a cluster whose disks have no space for a snapshot", () => {
   }
 });
 
+it("a new leader restores the limit if it has received only half of a discard", async () => {
+  const world = new MembershipWorld("half a discard");
+  const peers = IDS.map((id) => ({ id, address: addressOf(id) }));
+  const stores = IDS.map((id) => {
+    const stateMachine = new KeyValueStore();
+    world.start(id, { formation: { kind: "peers", peers }, stateMachine, formatMax: FORMAT_FLOOR });
+    return stateMachine;
+  });
+  await world.settled(IDS);
+  const { client } = world.leader!.raft!;
+  const bounds = { changesMax: 777, bytesMax: 300 * 1024 * 1024 };
+  await world.settle(new KeyValueClient(client).keepHistory(bounds));
+  await world.settled(IDS);
+  const [firstHalf] = discardCommands(stores[0]!.history, FORMAT_FLOOR, true);
+  await world.settle(client.propose(firstHalf!));
+  await world.until(() => stores.every(({ history }) => history.bounds.bytesMax < 1024 * 1024));
+
+  await world.settle(world.leader!.raft!.transferLeadership());
+  await world.until(() => stores.every(({ history }) => history.bounds.bytesMax > 1024 * 1024));
+  assert.deepEqual(stores.map(({ history }) => history.bounds), [bounds, bounds, bounds]);
+});
+
 it("restores no limits of the history that an unapplied entry may change", () => {
   const commands = discardCommands(new KeyValueStore().history, FORMAT_FLOOR, false);
   assert.deepEqual(commands.map((command) => decodeKvCommand(command).type), ["compact"]);
