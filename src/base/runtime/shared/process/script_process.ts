@@ -7,7 +7,6 @@
 import { joinBytes, plainBytes } from "../../../bytes.ts";
 import { orElse } from "../../../or_else.ts";
 import { childProcess, fs, paths } from "../../lazy_builtins.ts";
-import { isWindows } from "../../platform.ts";
 
 export interface ScriptOptions {
   /** Identifies the process in the output of `ps`. */
@@ -35,8 +34,8 @@ export interface ScriptProcess {
 
 /** Other variables, such as `NODE_OPTIONS`, could make the child load the application's code. */
 const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
-/** Windows limits a variable to 32,767 characters. */
-const WINDOWS_PART_LENGTH = 30_000;
+/** Windows limits a variable to 32,767 characters, and Linux to 128 KiB. */
+const PART_LENGTH = 30_000;
 const REASON_LENGTH_MAX = 1_000;
 /** The exit code that corresponds to SIGBUS. */
 const WINDOWS_IN_PAGE_ERROR = 0xc0000006;
@@ -86,12 +85,11 @@ function evalCommand(): [program: string, ...args: string[]] {
   return [program, "--no-warnings", "--expose-gc", "-e"];
 }
 
-/** The child evaluates `SCRIPT`. On Windows, that code joins the parts of the actual script. */
+/** The child evaluates `SCRIPT`, which joins the parts of the actual script. */
 function scriptVariables(script: string): Record<string, string> {
-  if (!isWindows()) return { SCRIPT: script };
   const parts: Record<string, string> = {};
-  for (let at = 0; at < script.length; at += WINDOWS_PART_LENGTH) {
-    parts[`SCRIPT_FROM_${at}`] = script.slice(at, at + WINDOWS_PART_LENGTH);
+  for (let at = 0; at < script.length; at += PART_LENGTH) {
+    parts[`SCRIPT_FROM_${at}`] = script.slice(at, at + PART_LENGTH);
   }
   const joined = Object.keys(parts).map((name) => `process.env.${name}`).join(" + ");
   return { ...parts, SCRIPT: `eval(${joined})` };

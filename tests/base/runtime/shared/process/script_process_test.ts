@@ -48,6 +48,11 @@ describe("startScript", () => {
       startScript(script, { name: "test", file, args: [], onData: () => {}, onExit });
     });
 
+  it("runs a script that is too long for one environment variable", { skip }, async () => {
+    const script = `console.error("${"x".repeat(140_000)}".length)`;
+    assert.equal(await reasonAfter(script), "140000");
+  });
+
   it("reports a real bus error as SIGBUS", { skip: skip || needsLinux() }, async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-bus-"));
     // SQLite maps the -shm file, so the query accesses memory beyond the end of that file.
