@@ -201,14 +201,14 @@ describe("A cluster with memory limits", () => {
     assert.equal(new Set(world.hashes).size, 1);
   });
 
-  it("moves leadership to the server that has room, and does not move it back", async () => {
+  it("moves leadership to a server that has room, and does not move it back", async () => {
     const { world, leader } = await MemoryWorld.open(3);
-    const roomy = world.others(leader)[1]!;
-    memoryOf(roomy).limitBytes = 1024 * MIB;
+    for (const other of world.others(leader)) memoryOf(other).limitBytes = 1024 * MIB;
     const store = world.storeAt(leader);
     await world.pass(2_000);
     for (let count = 0; count < 24; count += 1) await world.settle(store.put(`${count}`, VALUE));
-    assert.equal(world.cluster.leader, roomy);
+    const roomy = world.cluster.leader!;
+    assert.notEqual(roomy, leader);
     memoryOf(leader).limitBytes = 1024 * MIB;
     memoryOf(roomy).limitBytes = LIMIT_BYTES;
     await world.pass(2_000);
@@ -216,8 +216,9 @@ describe("A cluster with memory limits", () => {
     assert.equal(world.cluster.leader, roomy);
   });
 
-  it("keeps its leader if no server has room", async () => {
+  it("keeps its leader if only a minority of the servers has room", async () => {
     const { world, leader, fill } = await MemoryWorld.open(3);
+    memoryOf(world.others(leader)[0]!).limitBytes = 1024 * MIB;
     const { term } = leader.running!.status();
     await world.pass(2_000);
     assert.equal(await fill(), 20);
