@@ -164,6 +164,28 @@ describe("The typed state of a leader at its memory limit", () => {
     assert.equal(propose(encode('{"clear":null}')), true);
   });
 
+  it("stops only the commands that add data, if several kinds use the last reserve", () => {
+    const machine = defineStateMachine({ byId: new Map<number, string>(), queue: [0], beats: 0 })
+      .command("add", ({ byId }) => void byId.set(byId.size, "text"))
+      .command("prepend", ({ queue }) => queue.unshift(1))
+      .command("copy", (state) => void (state.queue = [...state.queue, 1]))
+      .command("remove", ({ byId }) => byId.delete(0))
+      .command("shift", ({ queue }) => queue.shift())
+      .command("reset", (state) => void (state.byId = new Map()))
+      .command("beat", (state) => state.beats += 1)
+      .create();
+    const { use, propose, applyPending } = leaderOf(machine);
+    const names = ["add", "prepend", "copy", "remove", "shift", "reset", "beat"];
+    const admittedAt = (mebibytes: number): string[] => {
+      use(mebibytes);
+      const admitted = names.filter((name) => propose(encode(JSON.stringify({ [name]: null }))));
+      applyPending();
+      return admitted;
+    };
+    assert.deepEqual(admittedAt(90), names);
+    assert.deepEqual(admittedAt(95), ["remove", "shift", "reset", "beat"]);
+  });
+
   it("is discarded before a restore only if two states do not fit", async () => {
     for (const [mebibytes, isKept] of [[10, true], [50, false]] as const) {
       const machine = notes.create();

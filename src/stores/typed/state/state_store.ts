@@ -8,6 +8,7 @@ import { Agenda } from "./agenda.ts";
 import type { Draft, Entry } from "./draft.ts";
 import { FrozenState } from "./frozen_state.ts";
 import { runMigration } from "./migration.ts";
+import { sizeChangeOf, VALUE_BYTES } from "./size_change.ts";
 import { decodeState, encodeState, foreignSnapshotError, isContainer } from "./state_snapshot.ts";
 import { decodeSnapshot } from "./stream_decoder.ts";
 import { encodeStream } from "./stream_encoder.ts";
@@ -21,6 +22,8 @@ export class StateStore {
   /** True once the last transaction has been validated. It then runs no application code. */
   isValidated = false;
   #root: Container;
+  /** The size change of the commits since `startMeasuring`, or null. */
+  #measured: { bytes: number; readonly itemCount: number } | null = null;
   /** The references are weak, so that a snapshot that is dropped without `return` stops growing. */
   readonly #openSnapshots = new Set<WeakRef<FrozenState>>();
 
@@ -50,6 +53,7 @@ export class StateStore {
   beforeCommit(draft: Draft, written: readonly Entry[]): void {
     this.isValidated = true;
     this.onChange?.(draft, written);
+    if (this.#measured !== null) this.#measured.bytes += sizeChangeOf(draft, written);
     if (this.#openSnapshots.size === 0) return;
     const { stored, overwritten } = draft;
     for (const reference of this.#openSnapshots) {
@@ -57,6 +61,17 @@ export class StateStore {
       if (frozen === undefined) this.#openSnapshots.delete(reference);
       else frozen.beforeWrite(stored, overwritten);
     }
+  }
+
+  startMeasuring(): void {
+    this.#measured = { bytes: 0, itemCount: this.agenda.itemCount };
+  }
+
+  /** Estimates how much the state and the agenda have grown since `startMeasuring`. */
+  finishMeasuring(): number {
+    const { bytes, itemCount } = this.#measured!;
+    this.#measured = null;
+    return bytes + VALUE_BYTES * (this.agenda.itemCount - itemCount);
   }
 
   /** Captures the state at this call. Both forms store `meta`, a JSON value or undefined. */
