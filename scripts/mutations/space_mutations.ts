@@ -94,7 +94,7 @@ export const spaceMutations: readonly Mutation[] = [
     fault: "The history keeps deleted values, so a deletion frees no space.",
     simulator: "keysSpace",
     file: "src/core/driver/driver_loop.ts",
-    find: "if (this.spaceAdmission.isRestricted) this.historyDiscard.request();",
+    find: "this.historyDiscard.request();",
     replace: "",
   },
   {

@@ -29,9 +29,19 @@ describe("a cluster whose disks have no space for a snapshot", () => {
       await world.settle(world.leader!.raft!.triggerSnapshot());
       const { revision } = await world.settle(keys.deletePrefix("a"));
 
-      for (const id of IDS) world.node(id).machine.disk.faults.capacityBytes = 0;
+      const leaveFree = (bytes: number): void => {
+        for (const { disk } of IDS.map((id) => world.node(id).machine)) {
+          disk.faults.capacityBytes = disk.usedBytes + bytes;
+        }
+      };
+      leaveFree(VALUE.length / 2);
+      await world.pass(12_000);
+      await assert.rejects(world.settle(keys.put("c", "1")), { lacks: "room" });
+      assert.ok(stores.every(({ history }) => history.bytes > 0), "a discard would not help yet");
+
+      leaveFree(2 * VALUE.length);
       await world.until(() => stores.every(({ history }) => history.bytes === 0));
-      for (const id of IDS) world.node(id).machine.disk.faults.capacityBytes = Infinity;
+      leaveFree(Infinity);
       await world.settled(IDS);
 
       for (const { history, keyCount } of stores) {

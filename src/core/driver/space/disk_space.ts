@@ -82,6 +82,10 @@ export class DiskSpace {
     return this.#plan.isOverdrawn;
   }
 
+  get isOverdrawnWithoutHistory(): boolean {
+    return this.#plan.isOverdrawnWithoutHistory;
+  }
+
   /** True while the node frees space with steps that further writes would endanger. */
   get isFreeingSpace(): boolean {
     return this.#awaitsSnapshot || this.isReleasingScratch;

@@ -119,6 +119,7 @@ export class SpaceMeter {
       freeableLogBytes: taker.freeableLogBytes,
       backlogBytes: this.#backlogBytes,
       snapshot: this.#snapshotSize,
+      historyBytes: store.history?.bytes() ?? 0,
       leaderStagedBytes: store.database?.isReplicatingWal ? store.database.stagedBytes ?? 0 : 0,
       hasEstimate: gate.snapshotBytes !== null,
       hasSnapshotFailed: taker.failure?.lacksSpace === true,

@@ -62,6 +62,8 @@ export interface SpaceSizes extends StateSizes {
   readonly backlogBytes: number;
   /** The running or next snapshot. Only a database knows its exact size, so both bounds are given. */
   readonly snapshot: { readonly bytesMin: number; readonly bytesMax: number };
+  /** The part of that snapshot that holds the history of the keys. */
+  readonly historyBytes: number;
   /** The pages of the leader's incomplete change. It would fail if the node freed the WAL. */
   readonly leaderStagedBytes: number;
   /** The space that the database's next change will take. Null unless such a change is expected. */
@@ -103,6 +105,8 @@ export interface SpacePlan {
   /** True if the node must free scratch now. */
   readonly releasesScratch: boolean;
   readonly isOverdrawn: boolean;
+  /** True if the node would stay overdrawn after the leader has discarded the history. */
+  readonly isOverdrawnWithoutHistory: boolean;
 }
 
 /** Returns the plan that applies until the node has measured its disk. */
@@ -118,6 +122,7 @@ export function firstPlan(hasDatabase: boolean): SpacePlan {
     beginsSnapshot: false,
     releasesScratch: false,
     isOverdrawn: false,
+    isOverdrawnWithoutHistory: false,
   };
 }
 
@@ -163,6 +168,7 @@ export function planSpace(sizes: SpaceSizes): SpacePlan {
     beginsSnapshot: isLow && shouldBeginSnapshot(sizes, { needsSnapshot, isOverdrawn }),
     releasesScratch,
     isOverdrawn,
+    isOverdrawnWithoutHistory: isOverdrawn && hasOverdrawn(withoutHistory(sizes), availableBytes),
   };
   assertConsistent(plan, sizes);
   return plan;
@@ -308,6 +314,11 @@ function hasOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
   const fitsWithoutLog = missingBytes - sizes.otherBytes < sizes.logBytes;
   const fitsWithoutOtherFiles = missingBytes + SPACE_RESERVE_BYTES <= sizes.otherBytes;
   return sizes.canCompact && fitsWithoutLog && !fitsWithoutOtherFiles;
+}
+
+function withoutHistory(sizes: SpaceSizes): SpaceSizes {
+  const bytes = Math.max(0, sizes.snapshot.bytesMax - sizes.historyBytes);
+  return { ...sizes, snapshot: { bytesMin: bytes, bytesMax: bytes } };
 }
 
 /**

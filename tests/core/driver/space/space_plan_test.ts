@@ -13,6 +13,7 @@ function planFor(changes: Partial<SpaceSizes>) {
     otherBytes: 0,
     logBytes: 80,
     segmentBytes: 16,
+    historyBytes: 0,
     shrinkTargetBytes: null,
     leaderStagedBytes: 0,
     changeBytes: null,
