@@ -15,7 +15,7 @@ import { acquireLock } from "../../src/client/recipes/lock.ts";
 import { runOnce } from "../../src/client/recipes/once.ts";
 import { restoreDirectory } from "../../src/core/storage/repair/restore_directory.ts";
 import { PROTOCOL_VERSION_MAX } from "../../src/core/wire/messages/hello.ts";
-import { startNode } from "../../src/server/library/start_node.ts";
+import { startNode } from "../../src/tools/simulator/cluster/running_node.ts";
 import { createCallSender, deliverCall } from "../../src/server/sql/send_call.ts";
 import { decodeFailure } from "../../src/stores/sql/protocol/sql_call.ts";
 import {

@@ -7,7 +7,7 @@ import { scanDestination } from "../../../src/server/backup/destination_survey.t
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { BackupSchedule } from "../../../src/server/backup/node_backups.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
-import { startNode } from "../../../src/server/library/start_node.ts";
+import { startNode } from "../../../src/tools/simulator/cluster/running_node.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { pass, settle, until } from "../../kit/waiting.ts";

@@ -7,7 +7,7 @@ import {
   type SqlRoutes,
 } from "../../../../src/server/gateways/api/sql_requests.ts";
 import { preloadApiPort } from "../../../../src/server/library/gateways.ts";
-import { startNode } from "../../../../src/server/library/start_node.ts";
+import { startNode } from "../../../../src/tools/simulator/cluster/running_node.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { CountingWorld } from "../../../client/counting_world.ts";

@@ -1,21 +1,19 @@
 /**
- * The deprecated `startNode` API, kept for compatibility. Use {@linkcode Raft} instead.
+ * The handle through which a simulation reaches a running node.
  *
  * @module
  */
-import type { NodeReadings } from "../../core/observability/node_readings.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Address, NodeId } from "../../base/types.ts";
-import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
-import { Raft } from "./raft.ts";
-import type { StopReason } from "../node/raft_node.ts";
-import type { NodeOptions, RaftOptions } from "../node/options/node_options.ts";
-import type { Readiness } from "../node/status/readiness.ts";
+import type { NodeReadings } from "../../../core/observability/node_readings.ts";
+import type { Runtime } from "../../../base/runtime/runtime.ts";
+import type { Address, NodeId } from "../../../base/types.ts";
+import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import { Raft } from "../../../server/library/raft.ts";
+import type { StopReason } from "../../../server/node/raft_node.ts";
+import type { NodeOptions } from "../../../server/node/options/node_options.ts";
+import type { Readiness } from "../../../server/node/status/readiness.ts";
 
 /**
  * A running node.
- *
- * @deprecated Use {@linkcode Raft}, which has the same features.
  *
  * @ignore
  */
@@ -40,28 +38,8 @@ export interface RunningNode {
   stop(options?: { readonly handOver?: boolean }): Promise<void>;
 }
 
-/**
- * Starts a node.
- *
- * @deprecated Use `Raft.start`.
- *
- * @ignore
- */
-export function startNode(options: NodeOptions): Promise<RunningNode>;
-/**
- * @deprecated Use `Raft.start`.
- *
- * @ignore
- */
-export function startNode(runtime: Runtime, options: NodeOptions): Promise<RunningNode>;
-/** @ignore */
-export async function startNode(
-  first: Runtime | NodeOptions,
-  second?: NodeOptions,
-): Promise<RunningNode> {
-  const raft = await Raft.start(
-    (second === undefined ? first : { ...second, runtime: first }) as RaftOptions,
-  );
+export async function startNode(runtime: Runtime, options: NodeOptions): Promise<RunningNode> {
+  const raft = await Raft.start({ ...options, runtime });
   return {
     nodeId: raft.nodeId,
     address: raft.address,
