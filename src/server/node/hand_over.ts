@@ -52,6 +52,23 @@ export async function cancelWritesBeforeTimeout(
 }
 
 /**
+ * Ends all commands, and takes a snapshot of a typed state that no other node could reproduce. This
+ * precedes the transfer, because a stuck leader would append no hash entry for the last commands.
+ *
+ * The timeout excludes the snapshot, without which acknowledged results could be lost.
+ */
+export async function saveSoleState(
+  { clock, timeoutMs }: Pick<Deps, "clock" | "timeoutMs">,
+  driver: DriverLoop,
+): Promise<void> {
+  const drained = new AbortController();
+  void driver.drain().then(() => drained.abort());
+  await pause(timeoutMs, { clock, signal: drained.signal });
+  // The snapshot taker logs its failures.
+  await driver.snapshotTaker.trigger().catch(() => {});
+}
+
+/**
  * Transfers leadership, if this node has it, and waits for the pending requests before a stop.
  * Resolves early if no other voter is connected, because nothing can be committed then. That is
  * common, because an application often stops all its nodes together.

@@ -128,6 +128,32 @@ describe("hash entries", () => {
     }
   });
 
+  it("keep the results that a leader beside a witness returns while its peer is stuck", async () => {
+    const world = new TypedWorld();
+    const definition = nondeterministic();
+    for (const id of [1, 2]) world.definitions.set(id, definition);
+    await world.formWithWitness(TYPED);
+    await world.command("store");
+    await world.command("store");
+    const acknowledged = await world.valuesAt(1) as number[];
+    assert.equal(acknowledged.length, 2);
+    const client = world.typedClient();
+    const writers = Promise.allSettled(Array.from({ length: 4 }, async () => {
+      for (let at = 0; at < 20; at += 1) await client.count({ timeoutMs: 20_000 });
+    }));
+    await world.pass(20);
+    await world.stop(1);
+    await world.deployAll(typedMachine(), [1]);
+    assert.deepEqual(await world.valuesAt(1), acknowledged);
+    await world.settle(writers);
+    world.kill(2);
+    await world.execOn(2, "recover rejoin --force --keep-nothing --yes --data data");
+    await world.deployAll(typedMachine(), [2]);
+    await world.exec("wait healthy --voters 3 -t 20s");
+    await world.command("store");
+    assert.deepEqual(await world.valuesAt(2), [...acknowledged, 1]);
+  });
+
   it("let two servers without a witness copy the leader's state to a new cluster", async () => {
     const world = await storedOnce(2, nondeterministic());
     const acknowledged = await world.valuesAt(1);
@@ -193,6 +219,7 @@ describe("the upgrade of a typed cluster to format 14", () => {
     const { format, formatWaits } = await statusOf(world);
     assert.deepEqual([format, formatWaits.length], [HASH_ENTRY_FORMAT - 1, 1]);
     assert.deepEqual([await world.valuesAt(1), await world.valuesAt(2)], [[1], [2]]);
+    assert.equal((await world.divergences()).length, 1);
     await world.deployAll(typedMachine(), [2]);
     assert.equal((await statusOf(world)).format, HASH_ENTRY_FORMAT);
   });
