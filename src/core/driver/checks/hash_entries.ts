@@ -96,7 +96,7 @@ export class HashEntries {
     this.#armTimer();
   }
 
-  /** Call this after entries were applied. The apply loop ends a batch at each hash entry. */
+  /** Call this after entries were applied. The apply loop ends a batch at the awaited entry. */
   applied(): void {
     if (!this.hasHeld || !this.isCovered) return;
     for (const response of this.#takeHeld()) response.send();
