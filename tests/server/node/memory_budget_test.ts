@@ -19,7 +19,7 @@ import { SEED, sliceOf } from "../../kit/slice.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** A leader with a limit of 128 MiB. The state stops at 67.2 MiB, and the last reserve starts at 80. */
+/** A leader with a limit of 128 MiB. The state stops at 73.6 MiB, and the last reserve starts at 80. */
 function leaderOf(machine: VersionAwareMachine) {
   const clock = new ManualClock();
   const memory = new ManualMemory(128 * MIB);
@@ -74,7 +74,7 @@ function fullKeyLeader() {
   for (let at = 0; at < 18; at += 1) leader.propose(encodeKvCommand(put(`large/${at}`, MIB)));
   for (let at = 0; at < 200; at += 1) leader.propose(encodeKvCommand(put(`${at}`, 40 * at)));
   leader.applyPending();
-  leader.use(67.3);
+  leader.use(73.7);
   return leader;
 }
 
@@ -129,6 +129,14 @@ describe("The keys of a leader at its memory limit", () => {
     });
   }
 
+  it("may grow until 5% of the limit remain before the last reserve", () => {
+    const { use, propose } = fullKeyLeader();
+    const command = encodeKvCommand(put("new", MIB));
+    assert.equal(propose(command), false);
+    use(68);
+    assert.equal(propose(command), true);
+  });
+
   it("share the budget with the table of chosen request ids", () => {
     const { propose, applyPending } = fullKeyLeader();
     const command = encodeKvCommand(put("1", 40));
@@ -149,7 +157,7 @@ describe("The typed state of a leader at its memory limit", () => {
 
   it("refuses long commands until the gauge has room again", () => {
     const { use, propose } = leaderOf(notes.create());
-    use(70);
+    use(75);
     assert.deepEqual([propose(add(4_000)), propose(add(100))], [false, true]);
     use(40);
     assert.equal(propose(add(4_000)), true);

@@ -13,8 +13,8 @@ import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
 import { SEED } from "../../kit/slice.ts";
 
-/** With this limit, the state stops at 9.6 MiB, and the last reserve starts at 16 MiB. */
-const LIMIT_BYTES = 64 * MIB;
+/** With this limit, the state stops at 9.95 MiB, and the last reserve starts at 13 MiB. */
+const LIMIT_BYTES = 61 * MIB;
 const VALUE = new Uint8Array(MIB / 2);
 
 class MemoryWorld extends ClusterWorld {
@@ -82,7 +82,7 @@ describe("A leader near its memory limit", () => {
     const { world, store, fill } = await MemoryWorld.open();
     assert.equal(await fill(), 20);
     const error = await world.outcomeOf(store.put("more", VALUE)) as RefusedError;
-    assert.match(error.message, /64MiB/);
+    assert.match(error.message, /61MiB/);
     assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
     for (const key of ["key/0", "key/1", "key/2", "key/3"]) await world.settle(store.delete(key));
     assert.equal(await fill("new"), 4);
@@ -233,7 +233,7 @@ describe("A cluster with memory limits", () => {
     const outcomes = new Set<boolean>();
     for (let step = 0; step < 120; step += 1) {
       const node = prng.pick(world.cluster.nodes);
-      memoryOf(node).limitBytes = prng.pick([16, 24, 64, 64, 1024]) * MIB;
+      memoryOf(node).limitBytes = prng.pick([16, 24, 61, 61, 1024]) * MIB;
       if (step % 30 === 29) {
         await world.outcomeOf(node.running!.raft.transferLeadership({ target: node.id }));
       }
