@@ -9,7 +9,7 @@ import {
   otherLibraryReleaseError,
   wrappedStoreError,
 } from "./state_machine_advice.ts";
-import { type BuiltInParts, LIBRARY_COPY, PARTS_VERSION } from "./store.ts";
+import { BUILT_IN, type BuiltInParts, LIBRARY_COPY, PARTS_VERSION } from "./store.ts";
 
 /** The objects through which a built-in store offers a feature, each with one of its methods. */
 const OBJECT_HOOKS = { access: "judgeOf", watches: "follow", stamping: "useUpgradeStamp" } as const;
@@ -31,6 +31,8 @@ const METHOD_HOOKS = [
  * @throws {InvalidRequestError} If `machine` wraps a built-in store, or comes from another release.
  */
 export function checkStore(machine: object, parts: BuiltInParts | undefined): void {
+  // A proxy can forward the parts, although it neither has nor inherits them.
+  if (parts === undefined && BUILT_IN in machine) throw wrappedStoreError();
   if (parts !== undefined) {
     if (parts.version !== PARTS_VERSION) throw otherLibraryReleaseError();
     // The SQL store recognizes the errors of the node and of its files with `instanceof`.

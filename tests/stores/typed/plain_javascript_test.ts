@@ -415,7 +415,8 @@ describe("an operation that the state cannot reproduce", () => {
       const [expected, found] = [TYPED_FORMAT, APPLICATION_FORMAT].map((format) => {
         const replica = new Replica(format);
         replica.run(operations[`a stored ${name}`]!);
-        return replica.snapshot();
+        // The first line has metadata, which lists the initial fields only from format 12 on.
+        return [replica.snapshot().slice(1), replica.machine.stateHash!()];
       });
       assert.deepEqual(found, expected, name);
     }

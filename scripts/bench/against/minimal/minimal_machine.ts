@@ -16,6 +16,12 @@ import type { HookedStateMachine } from "../../../../src/core/state_machine/hook
 import { joinChunks } from "../../../../src/core/state_machine/machine_snapshot.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import {
+  BUILT_IN,
+  type BuiltInParts,
+  DEFAULT_PARTS,
+  PARTS_VERSION,
+} from "../../../../src/core/state_machine/store.ts";
+import {
   type PlainPut,
   readPlainPut,
   ReusedPutResult,
@@ -51,6 +57,20 @@ export class MinimalMachine implements HookedStateMachine {
   /** If this were false, the node would read the clock after every command. */
   readonly appliesInParts: boolean = true;
   readonly lastDigest: number = DIGEST;
+  /** The node uses the fast paths only of a store that declares them. */
+  readonly [BUILT_IN]: BuiltInParts = {
+    kind: "custom",
+    version: PARTS_VERSION,
+    original: {
+      machine: this,
+      digests: this,
+      slices: {
+        ...DEFAULT_PARTS.slices,
+        appliesInParts: true,
+        applyPart: this.applyPart.bind(this),
+      },
+    },
+  };
   readonly #buckets = new Map<number, Pair>();
   /** Reused for each put to avoid allocations. */
   readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };

@@ -269,6 +269,8 @@ describe("a diverged node of a typed state machine", () => {
     await world.deploy(3, EDITED);
     await world.assertDiverged([3]);
     await world.deploy(3, typedMachine());
+    // The replay begins in a format without a write hash, which has a longer interval.
+    await world.pass(STATE_HASH_INTERVAL_MS);
     await world.assertDiverged();
     await world.exec("transfer 3");
     // Without the stored mark, the node serves although only one other node can confirm its state.

@@ -55,14 +55,13 @@ const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 function open(
   machines = new Map<number, SqlWithKeys>(),
-  wrap = (machine: SqlWithKeys) => machine,
 ): Promise<TlsWorld> {
   return TlsWorld.open((id, runtime) => {
     if (id === WITNESS) return {};
     const machine = new SqlWithKeys(new StandIn(runtime).start, DEFAULT_SQL_LIMITS);
     machines.set(id, machine);
     return {
-      stateMachine: wrap(Object.assign(machine, { [SQL_ROUTES]: serveHrana })),
+      stateMachine: Object.assign(machine, { [SQL_ROUTES]: serveHrana }),
       etcd: undefined,
     };
   });
@@ -278,22 +277,6 @@ describe("access to a SQL cluster", () => {
       await world.settle(world.send(world.client("anonymous"), WITNESS, request)),
       "denied",
     );
-  });
-
-  it("follows the rules if the application wraps the store", async () => {
-    const world = await open(undefined, (machine) =>
-      new Proxy({} as SqlWithKeys, {
-        has: (_, key) => key in machine,
-        get: (_, key) => {
-          const member = Reflect.get(machine, key);
-          return typeof member === "function" ? member.bind(machine) : member;
-        },
-      }));
-    await world.setRules({ name: "app", may: "write", prefix: "app/" });
-    const client = world.clientAt(world.follower, "app");
-    await world.settle(new KeyValueClient(client).put("app/a", "1"));
-    const reply = client[sendCall](pipelineOf(["SELECT"]), {});
-    await assert.rejects(world.settle(reply), { code: "denied" });
   });
 
   it("runs only an operator's call on a node that does not know the rules", () => {
