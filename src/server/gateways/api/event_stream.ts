@@ -4,6 +4,7 @@
  * @module
  */
 import type { QueryFreshness } from "../../../core/wire/messages/client_messages.ts";
+import type { BodyPart } from "../http/calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
 import type { Problem } from "./problems.ts";
 import type { RouteCall } from "./route.ts";
@@ -29,7 +30,7 @@ export function markAsStream({ exchange }: RouteCall, cancelled: () => void = ()
 export async function streamWatch(
   call: RouteCall,
   request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
-  eventsOf: (notification: Uint8Array) => string | Problem | null,
+  eventsOf: (notification: Uint8Array) => BodyPart[] | Problem | null,
 ): Promise<null> {
   const { cluster, exchange, responseHeaders } = call;
   // Reverse proxies such as nginx would otherwise delay the events.
@@ -49,7 +50,7 @@ export async function streamWatch(
       notify(bytes) {
         const events = eventsOf(bytes);
         if (events === null) return;
-        if (typeof events !== "string") return failed(events);
+        if (!Array.isArray(events)) return failed(events);
         exchange.beginStream(200, EVENTS_MEDIA);
         exchange.write(events);
         if (exchange.method === "HEAD") resolve(null);

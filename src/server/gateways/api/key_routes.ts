@@ -41,6 +41,7 @@ import {
   route,
   sendCommand,
   sendQuery,
+  valuesReply,
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { headers, parameters, results } from "./schemas.ts";
@@ -196,7 +197,7 @@ const list = route({
     const page = await readListPage(call, { ...range, revision });
     const readAt = revision || page.revision;
     const last = page.more ? page.entries.at(-1) : undefined;
-    return jsonReply({
+    return valuesReply({
       revision: readAt,
       items: page.entries.map((entry) => entryJson(entry, values)),
       more: page.more,
@@ -269,7 +270,7 @@ const transact = route({
       );
     }
     const json = transactionJson(sent, toTransactionResult(sent, result, isWrite));
-    return jsonReply({ succeeded: result.succeeded, revision: result.revision, ...json });
+    return valuesReply({ succeeded: result.succeeded, revision: result.revision, ...json });
   },
 });
 

@@ -14,10 +14,11 @@ import type {
   QueryFreshness,
   QueryOutcome,
 } from "../../../core/wire/messages/client_messages.ts";
-import type { ResponseBody } from "../http/calls.ts";
+import type { BodyPart } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { RESENDING_DENO_FIX } from "../http/http1/resending_clients.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
+import { jsonParts } from "./lazy_json.ts";
 import { invalidRequest, type ProblemCode } from "./problems.ts";
 import { parseIdempotencyKey } from "./request_text.ts";
 import type { Fields } from "./validation.ts";
@@ -57,7 +58,7 @@ export interface RouteCall<Parameters = unknown, Headers = unknown> {
 export interface Reply {
   readonly status: number;
   readonly contentType: string;
-  readonly body: ResponseBody;
+  readonly body: string | Uint8Array | readonly BodyPart[];
 }
 
 export interface ResponseDescription {
@@ -118,6 +119,11 @@ export function route<Parameters extends Fields, Headers extends Fields>(
 
 export function jsonReply(document: unknown, status: number = 200): Reply {
   return { status, contentType: JSON_MEDIA, body: `${JSON.stringify(document)}\n` };
+}
+
+/** Like `jsonReply`, for a document that contains stored values. */
+export function valuesReply(document: unknown): Reply {
+  return { status: 200, contentType: JSON_MEDIA, body: [...jsonParts(document), "\n"] };
 }
 
 export function bytesReply(body: Uint8Array): Reply {

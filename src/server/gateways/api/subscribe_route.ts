@@ -20,7 +20,7 @@ import { streamWatch } from "./event_stream.ts";
 import { invalidRequest, Problem } from "./problems.ts";
 import { READ_PROBLEMS, requestedFreshness, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { eventText } from "./watch_position.ts";
+import { eventParts } from "./watch_position.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -96,7 +96,7 @@ export const subscribeRoute: Route = route({
       const sqlClusterId = call.sqlClusterId?.();
       const id = sqlClusterId === undefined ? `${index}` : `${index}-${sqlClusterId}`;
       const lateProblem = isJoining ? foreignIdProblem(lastEventId, sqlClusterId) : null;
-      return lateProblem ?? eventText("message", { id, data: decoder.decode(body) });
+      return lateProblem ?? eventParts("message", { id, data: [body] });
     });
   },
 });

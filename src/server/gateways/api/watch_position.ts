@@ -9,7 +9,9 @@
  */
 import type { Index } from "../../../base/types.ts";
 import type { KvChange, KvChanges } from "../../../core/wire/messages/kv_messages.ts";
+import type { BodyPart } from "../http/calls.ts";
 import { entryJson } from "./json_forms.ts";
+import { jsonParts } from "./lazy_json.ts";
 import { invalidRequest } from "./problems.ts";
 
 export class WatchPosition {
@@ -38,21 +40,19 @@ export class WatchPosition {
     this.#skipCount = count;
   }
 
-  /** Returns the events for one notification. The text is never empty. */
-  formatEvents({ changes, revision: complete }: KvChanges): string {
-    let text = "";
+  /** Returns the events for one notification. There is at least one. */
+  formatEvents({ changes, revision: complete }: KvChanges): BodyPart[] {
+    const parts: BodyPart[] = [];
     for (const [at, change] of changes.entries()) {
       const { revision } = change;
       this.#changesInRevision = revision === this.#revision ? this.#changesInRevision + 1 : 1;
       this.#revision = revision;
       if (revision === this.fromRevision && this.#changesInRevision <= this.#skipCount) continue;
       const isLast = revision <= complete && changes[at + 1]?.revision !== revision;
-      text += eventText(change.op, {
-        id: isLast ? `${revision}` : `${revision}.${this.#changesInRevision}`,
-        data: changeJson(change),
-      });
+      const id = isLast ? `${revision}` : `${revision}.${this.#changesInRevision}`;
+      parts.push(...eventParts(change.op, { id, data: changeJson(change) }));
     }
-    if (text !== "") return text;
+    if (parts.length > 0) return parts;
     const count = Math.max(
       this.#changesInRevision,
       this.#revision === this.fromRevision ? this.#skipCount : 0,
@@ -61,7 +61,7 @@ export class WatchPosition {
     const id = this.#revision > complete && count > 0
       ? `${this.#revision}.${count}`
       : `${complete}`;
-    return eventText("progress", { id, data: `{"revision":${complete}}` });
+    return [eventText("progress", { id, data: `{"revision":${complete}}` })];
   }
 }
 
@@ -73,9 +73,19 @@ export function eventText(
   return `event: ${type}\n${id === undefined ? "" : `id: ${id}\n`}data: ${data}\n\n`;
 }
 
-function changeJson(change: KvChange): string {
+/** Like `eventText`, but does not copy large data. */
+export function eventParts(
+  type: string,
+  { id, data }: { readonly id: string; readonly data: readonly BodyPart[] },
+): BodyPart[] {
+  const [first] = data;
+  if (data.length === 1 && typeof first === "string") return [eventText(type, { id, data: first })];
+  return [`event: ${type}\nid: ${id}\ndata: `, ...data, "\n\n"];
+}
+
+function changeJson(change: KvChange): BodyPart[] {
   const { op, key, previous } = change;
-  return JSON.stringify({
+  return jsonParts({
     op,
     ...entryJson(change, op === "put"),
     ...(previous !== null && { previous: entryJson({ ...previous, key }) }),

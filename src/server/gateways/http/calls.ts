@@ -86,6 +86,17 @@ export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drai
 /** A list of chunks avoids concatenating a large body. */
 export type ResponseBody = BytesOrText | readonly Uint8Array[];
 
+/** A part of an HTTP/1.1 body that is encoded only after the client has read the earlier parts. */
+export interface LazyChunk {
+  /** The size after encoding. */
+  readonly length: number;
+  /** The memory that the chunk uses until then. */
+  readonly heldBytes: number;
+  encode(): Uint8Array;
+}
+
+export type BodyPart = BytesOrText | LazyChunk;
+
 export interface HttpExchange extends IncomingRequest {
   /** In upper case. */
   readonly method: string;

@@ -80,7 +80,7 @@ export function bodyChunks(body: ResponseBody): readonly Uint8Array[] {
   return typeof body === "string" || body instanceof Uint8Array ? [toBytes(body)] : body;
 }
 
-export function totalLength(chunks: readonly Uint8Array[]): number {
+export function totalLength(chunks: readonly { readonly length: number }[]): number {
   return chunks.reduce((sum, { length }) => sum + length, 0);
 }
 

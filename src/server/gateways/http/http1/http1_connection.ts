@@ -18,12 +18,15 @@ import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/ru
 import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";
 import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import { bytesToAdmit, type LargeRequest } from "../../../node/port/large_requests.ts";
-import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
+import type { HttpClient, HttpOptions, HttpProtocol, LazyChunk } from "../calls.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";
 import { Http1Error, type RequestHead, type RequestPart, RequestReader } from "./request_reader.ts";
 
 /** A `ByteStream` has no drain event, so a full write buffer is polled. */
 const DRAIN_CHECK_MS = 50;
+
+/** A body is sent in writes of at least this size, so that the output buffer stays small. */
+const FLUSH_BYTES = 64 * 1024;
 
 /** How often an endless request is checked after the client has closed its sending side. */
 const HALF_CLOSED_CHECK_MS = 500;
@@ -80,6 +83,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #waitingPart: Uint8Array | null = null;
   #isReading = false;
   #isWriteBufferFull = false;
+  /** The output that follows the socket's buffer. It is empty unless that buffer is full. */
+  readonly #backlog: LazyChunk[] = [];
+  #backlogBytes = 0;
+  #closesAfterBacklog = false;
   #isStopping = false;
   #isHalfClosed = false;
   #isClosed = false;
@@ -121,12 +128,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   get heldBytes(): number {
-    return this.#reader.unparsedBytes + (this.#exchange?.heldBytes ?? 0);
+    return this.#reader.unparsedBytes + (this.#exchange?.heldBytes ?? 0) + this.#backlogBytes;
   }
 
   /** Usually 0, because responses go directly to the socket, whose buffer is counted separately. */
   get unreadBytes(): number {
-    return this.builder.length;
+    return this.builder.length + this.#backlogBytes;
   }
 
   get unsentBytes(): number {
@@ -200,9 +207,39 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#isStopping = true;
   }
 
-  /** Pauses reading if too much output is unsent. */
+  appendBody(chunk: Uint8Array | LazyChunk): void {
+    const isLazy = !(chunk instanceof Uint8Array);
+    if (isLazy && this.#isWriteBufferFull) {
+      this.flush();
+      return this.#addToBacklog(chunk);
+    }
+    this.builder.append(isLazy ? chunk.encode() : chunk);
+    if (this.builder.length >= FLUSH_BYTES) this.flush();
+  }
+
   flush(): void {
-    if (this.#isClosed) return;
+    if (this.#isClosed || this.builder.length === 0) return;
+    if (this.#backlog.length === 0) return this.#send();
+    const bytes = this.builder.take();
+    this.#addToBacklog({ length: bytes.length, heldBytes: bytes.length, encode: () => bytes });
+  }
+
+  #addToBacklog(chunk: LazyChunk): void {
+    this.#backlog.push(chunk);
+    this.#backlogBytes += chunk.heldBytes;
+  }
+
+  #sendBacklog(): void {
+    while (this.#backlog.length > 0 && !this.#isWriteBufferFull) {
+      const chunk = this.#backlog.shift()!;
+      this.#backlogBytes -= chunk.heldBytes;
+      this.builder.append(chunk.encode());
+      this.#send();
+    }
+  }
+
+  /** Pauses reading if too much output is unsent. */
+  #send(): void {
     const { length } = this.builder;
     this.builder.sendTo(this.#stream);
     if (length > SMALL_MESSAGE_BYTES) this.#options.responses?.add(length);
@@ -211,7 +248,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     }
     this.#isWriteBufferFull = true;
     this.#stream.pause();
-    this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
+    this.#checkDrainedAfter(1);
   }
 
   onResponseEnd(exchange: Http1Exchange): void {
@@ -350,13 +387,20 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     else new Http1Exchange(this, UNREADABLE).respondError(status, message);
   }
 
-  #checkDrained(): void {
-    if (this.#isClosed) return;
-    if (this.#stream.writeBufferedBytes > WATCH_UNREAD_BYTES_MAX / 2) {
-      this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
-      return;
-    }
+  /** The first checks come early, because a fast client would otherwise wait for the backlog. */
+  #checkDrainedAfter(delayMs: number): void {
+    this.#options.clock.setTimer(() => {
+      if (this.#isClosed) return;
+      if (this.#stream.writeBufferedBytes <= WATCH_UNREAD_BYTES_MAX / 2) this.#onDrained();
+      else this.#checkDrainedAfter(Math.min(2 * delayMs, DRAIN_CHECK_MS));
+    }, delayMs);
+  }
+
+  #onDrained(): void {
     this.#isWriteBufferFull = false;
+    this.#sendBacklog();
+    if (this.#closesAfterBacklog) return this.#close();
+    if (this.#isWriteBufferFull) return;
     if (!this.#isAwaitingMemory) this.#stream.resume();
     this.#exchange?.drained();
     this.#read();
@@ -369,6 +413,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   #close(): void {
     if (this.#isClosed) return;
+    this.#closesAfterBacklog = this.#backlog.length > 0;
+    if (this.#closesAfterBacklog) return;
     this.#stream.close();
     this.#finishClose();
   }
@@ -379,6 +425,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     // The socket may linger.
     this.#reader.discardInput();
     this.#waitingPart = null;
+    this.#backlog.length = 0;
+    this.#backlogBytes = 0;
     this.#releaseLargeRequest();
     this.#updateHeaderTimer();
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {

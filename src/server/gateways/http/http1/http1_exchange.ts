@@ -7,13 +7,14 @@ import { toBytes } from "../../../../base/checks.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import type {
+  BodyPart,
   ExchangeListener,
   HttpClient,
   HttpExchange,
   HttpOptions,
-  ResponseBody,
+  LazyChunk,
 } from "../calls.ts";
-import { bodyChunks, HALF_CLOSED, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
+import { HALF_CLOSED, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
@@ -57,6 +58,13 @@ interface HeadPrefix {
 /** The most recent one for each status. */
 const headStarts = new Map<number, HeadPrefix>();
 
+type Body = string | Uint8Array | readonly BodyPart[];
+
+function chunksOf(body: Body): readonly (Uint8Array | LazyChunk)[] {
+  if (typeof body === "string" || body instanceof Uint8Array) return [toBytes(body)];
+  return body.map((part) => typeof part === "string" ? toBytes(part) : part);
+}
+
 /** A response is also over if the client has disconnected. */
 type ResponseState = "pending" | "streaming" | "finished";
 
@@ -69,6 +77,7 @@ export interface ExchangeOwner {
   readonly signal: AbortSignal;
   readonly builder: ByteBuilder;
   readonly errorPage: HttpOptions["errorPage"];
+  appendBody(chunk: Uint8Array | LazyChunk): void;
   flush(): void;
   abortIfHalfClosed(): void;
   onResponseEnd(exchange: Http1Exchange): void;
@@ -153,17 +162,11 @@ export class Http1Exchange implements HttpExchange {
   }
 
   /** Does nothing if a response has already started. */
-  respond(status: number, contentType: string, body: ResponseBody): void {
+  respond(status: number, contentType: string, body: Body): void {
     if (this.#state !== "pending") return;
-    const chunks = bodyChunks(body);
+    const chunks = chunksOf(body);
     this.#appendHead(status, contentType, `content-length: ${totalLength(chunks)}`);
-    if (this.method !== "HEAD") {
-      for (const [index, chunk] of chunks.entries()) {
-        // A body has several chunks only if it is large, so flush between chunks.
-        if (index > 0) this.#owner.flush();
-        this.#builder.append(chunk);
-      }
-    }
+    if (this.method !== "HEAD") { for (const chunk of chunks) this.#owner.appendBody(chunk); }
     this.#finish();
   }
 
@@ -180,14 +183,15 @@ export class Http1Exchange implements HttpExchange {
     this.#owner.flush();
   }
 
-  write(chunk: string | Uint8Array): void {
-    const bytes = toBytes(chunk);
+  write(body: Body): void {
+    const chunks = chunksOf(body);
+    const length = totalLength(chunks);
     // A zero-length chunk would end a chunked response.
-    if (this.#state !== "streaming" || this.method === "HEAD" || bytes.length === 0) return;
+    if (this.#state !== "streaming" || this.method === "HEAD" || length === 0) return;
     if (!this.#head.isHttp10) {
-      this.#builder.append(encoder.encode(`${bytes.length.toString(16)}\r\n`));
+      this.#builder.append(encoder.encode(`${length.toString(16)}\r\n`));
     }
-    this.#builder.append(bytes);
+    for (const chunk of chunks) this.#owner.appendBody(chunk);
     if (!this.#head.isHttp10) this.#builder.append(LINE_END);
     this.#owner.flush();
   }
