@@ -22,6 +22,8 @@ export class UnsentResponses {
   readonly #budgets: MemoryBudgets;
   readonly #buffers: ConnectionBuffers;
   #estimatedBytes = 0;
+  /** The results that wait in the driver, and so are in no connection's buffer yet. */
+  #heldBytes = 0;
   /** A gateway buffers a response after the current task, so a second measurement would miss it. */
   #isMeasuredInThisTurn = false;
 
@@ -35,7 +37,7 @@ export class UnsentResponses {
   hasRoom(budget: "unsentReads" | "unsentEvents" | "unsentResults"): boolean {
     if (this.#budgets.fits(budget, this.#estimatedBytes)) return true;
     if (this.#isMeasuredInThisTurn) return false;
-    this.#estimatedBytes = this.#buffers.measure();
+    this.#estimatedBytes = this.#buffers.measure() + this.#heldBytes;
     this.#isMeasuredInThisTurn = true;
     this.#clock.defer(() => this.#isMeasuredInThisTurn = false);
     return this.#budgets.fits(budget, this.#estimatedBytes);
@@ -44,6 +46,12 @@ export class UnsentResponses {
   add(bytes: number): void {
     this.#estimatedBytes += bytes;
     this.#buffers.onResponse(bytes);
+  }
+
+  /** Keeps a response in the total until the returned function is called. */
+  hold(bytes: number): () => void {
+    this.#heldBytes += bytes;
+    return () => void (this.#heldBytes -= bytes);
   }
 
   /**

@@ -8,6 +8,10 @@ import {
   READS_WAITING_MAX,
 } from "../../../../src/base/limits.ts";
 import type { LongWork } from "../../../../src/core/state_machine/long_work.ts";
+import { MemoryBudgets } from "../../../../src/base/runtime/memory_budgets.ts";
+import type { HeldResponse } from "../../../../src/core/driver/inbox.ts";
+import { UnsentResponses } from "../../../../src/core/driver/unsent_responses.ts";
+import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
 import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;
@@ -29,17 +33,20 @@ class ReadsWorld {
   queryMs = 0;
   #next = 0;
 
-  constructor({ answersInParts = false } = {}) {
+  constructor(
+    { answersInParts, responses }: { answersInParts?: boolean; responses?: UnsentResponses } = {},
+  ) {
     this.driver.appliedIndex = 10;
     const random = { uint32: () => 1, fill: (target: Uint8Array) => target };
     this.reads = new Reads(
       {
         clock: this.clock,
         random,
+        responses,
         electionTimeoutMs: ELECTION_TIMEOUT_MS,
         consensus: { nodeId: 1 },
         gate: {
-          store: { slices: { answersInParts } } as never,
+          store: { slices: { answersInParts: answersInParts ?? false } } as never,
           beginQuery: (query) => {
             this.clock.atMs += this.queryMs;
             return this.isLong ? this.#answerInParts() : query;
@@ -99,6 +106,26 @@ class ReadsWorld {
     this.reads.onReadOutcome({ readId, readIndex: null, reason });
   }
 }
+
+describe("Results that wait for a hash entry", () => {
+  it("count as unsent until they are sent or have failed", async () => {
+    const clock = new DriverClock();
+    const budgets = new MemoryBudgets(clock, new ManualMemory(256 * MIB));
+    const emptyBuffers = { measure: () => 0, onResponse: () => {} };
+    for (const end of ["send", "fail"] as const) {
+      const responses = new UnsentResponses(clock, budgets, emptyBuffers);
+      const world = new ReadsWorld({ responses });
+      const held: HeldResponse[] = [];
+      const heldBy = { isCovered: false, hold: (response: HeldResponse) => held.push(response) };
+      world.reads.add({ ...world.makeQuery(), query: new Uint8Array(17 * MIB), heldBy });
+      world.confirm(world.reads.startBatch(), 10);
+      assert.equal(responses.hasRoom("unsentReads"), false);
+      held[0]![end]();
+      await clock.runUntilIdle();
+      assert.equal(responses.hasRoom("unsentReads"), true);
+    }
+  });
+});
 
 describe("Reads with slow queries", () => {
   const COUNT = 100;
