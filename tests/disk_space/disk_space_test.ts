@@ -15,17 +15,24 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
  * the second, a cancelled import used the reserve as if a snapshot would have ended it. In the
  * third, a follower that other files had stopped caught up too early, and stayed overdrawn. In
  * the fourth, the pages of an ended `UPDATE` prevented a snapshot, and its retries filled the disk. In
- * the fifth, a requested snapshot failed, although it fitted without the WAL.
+ * the fifth, a requested snapshot failed, although it fitted without the WAL. In the sixth, a
+ * stopped follower resumed for a write in flight, and took two more segments.
  */
-const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967, 66034];
+const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967, 66034, 1368066];
 
 /** A restarted follower filled its log while it replayed, and its state then outgrew the reserve. */
 const KEPT_KEY_SEEDS = [41040];
 
+/**
+ * In the first, each retry of the log met a failing snapshot that had filled the disk. In the
+ * second, a follower could not receive a snapshot, and the other one filled its disk.
+ */
+const KEPT_TYPED_SEEDS = [342090, 342078];
+
 const SEEDS = {
   sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf(KEPT_SQL_SEEDS)],
   keys: [...seedsOf(ENTRY_SPACE_SEEDS), ...shardOf(KEPT_KEY_SEEDS)],
-  typed: seedsOf(ENTRY_SPACE_SEEDS),
+  typed: [...seedsOf(ENTRY_SPACE_SEEDS), ...shardOf(KEPT_TYPED_SEEDS)],
 };
 
 let child: ChildProcessByStdio<Writable, Readable, null> | undefined;

@@ -76,6 +76,8 @@ const NO_BYTES = new Uint8Array(0);
 type Faults = Pick<SnapshotFaults, "replaceUnusable" | "refused">;
 
 export class SnapshotSender {
+  /** The connected followers that have rejected a snapshot, and have installed none since. */
+  readonly rejectingFollowers: Set<NodeId> = new Set();
   readonly #options: SnapshotSenderOptions;
   readonly #driver: Inbox & DriverView;
   readonly #faults: Faults;
@@ -108,6 +110,8 @@ export class SnapshotSender {
   onResponse(from: NodeId, response: InstallSnapshotResponse): void {
     const transfer = this.#transfers.get(from);
     const effect = transfer?.effect ?? null;
+    // The follower has continued even if this response is too late for its attempt.
+    if (response.status === "installed") this.rejectingFollowers.delete(from);
     if (transfer === undefined || effect === null) return;
     const { snapshotId } = transfer.snapshot.meta;
     if (response.term !== effect.term || response.session !== effect.session) return;
@@ -141,6 +145,7 @@ export class SnapshotSender {
 
   /** Ends the attempt, because chunks in flight may be lost. */
   connectionLost(peer: NodeId): void {
+    this.rejectingFollowers.delete(peer);
     const transfer = this.#transfers.get(peer);
     if (transfer !== undefined) this.#endAttempt(transfer);
   }
@@ -153,6 +158,7 @@ export class SnapshotSender {
     }
     for (const timer of this.#backoffTimers) this.#options.clock.clearTimer(timer);
     this.#backoffTimers.clear();
+    this.rejectingFollowers.clear();
   }
 
   #isCurrent(transfer: SnapshotTransfer): boolean {
@@ -317,6 +323,7 @@ export class SnapshotSender {
   #onSnapshotRejected(transfer: SnapshotTransfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
+    this.rejectingFollowers.add(transfer.to);
     transfer.effect = null;
     this.#endAttempt(transfer);
     if (!transfer.isRefused) {

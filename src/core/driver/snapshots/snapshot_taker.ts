@@ -64,6 +64,9 @@ import { findDiskFullError } from "../../storage/storage_errors.ts";
 /** The delay after a failed snapshot doubles from `SPACE_RETRY_MS` up to this. */
 const RETRY_MS_MAX = 60_000;
 
+/** A snapshot that a follower rejects is replaced at this age, unless that would cost too much. */
+const REJECTED_AGE_MS = 60_000;
+
 /** How often a postponed snapshot checks whether the large change is still pending. */
 const CHANGE_RECHECK_MS = 500;
 
@@ -99,6 +102,7 @@ type TakerDriver = Inbox & DriverView & {
   readonly diskSpace: {
     check(): Promise<void>;
     updateReserve(): void;
+    retryAllocation(): void;
     track(chunks: StateChunks, running: RunningSnapshot): StateChunks;
     withSpaceForSnapshot(take: () => Promise<StoredSnapshot>): Promise<StoredSnapshot>;
   };
@@ -147,6 +151,7 @@ export class SnapshotTaker {
   #jitter = 0;
   /** The duration of the last snapshot, excluding the time spent applying entries meanwhile. */
   #lastSnapshotCostMs = 0;
+  #lastAttemptEndMs = -Infinity;
   #isTaking = false;
   #isStopped = false;
   /** True if `beginEarly` was called while the state was not covered. */
@@ -275,6 +280,17 @@ export class SnapshotTaker {
     if (!this.#canBegin || isDelayed) return;
     if (this.#driver.snapshotAwaitsHash) this.#isEarlyStartDue = true;
     else this.#beginSnapshot();
+  }
+
+  /**
+   * Replaces a snapshot that a follower has rejected, because a deletion may have made the state
+   * small enough for its disk. A database that has shrunk starts a snapshot by itself.
+   */
+  renewRejected(): void {
+    const { clock, gate } = this.#options;
+    if (gate.store.database !== null || !this.hasNewEntries || this.failure !== null) return;
+    const ageMs = Math.max(REJECTED_AGE_MS, REPLAY_PER_SNAPSHOT_COST * this.#lastSnapshotCostMs);
+    if (clock.nowMs() >= this.#lastAttemptEndMs + ageMs) this.beginEarly();
   }
 
   /** Ends the delay after a failure. */
@@ -498,6 +514,8 @@ export class SnapshotTaker {
       this.#counts.failed += 1;
       if (diskFull !== null) {
         void this.#options.snapshots.readers?.closeReplaced();
+        // This attempt may have stopped the log, whose own retries could each meet another attempt.
+        this.#driver.diskSpace.retryAllocation();
         this.#driver.spaceProbe.start(diskFull, this.nextBytes());
       }
       const { message: reason } = error;
@@ -509,6 +527,7 @@ export class SnapshotTaker {
   #onSnapshotFinished(): void {
     this.#isTaking = false;
     this.running = null;
+    this.#lastAttemptEndMs = this.#options.clock.nowMs();
     this.#beginForWaiters();
     this.#driver.diskSpace.updateReserve();
     void this.#driver.diskSpace.check();

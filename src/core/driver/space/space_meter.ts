@@ -19,6 +19,9 @@ import { bytesAfterFailure, type SpaceSizes, type StateSizes } from "./space_pla
 /** A node learns within this time after its start which entries of its log are committed. */
 const START_MS = 5_000;
 
+/** Within this time, a leader restricts writes and commits those that it has admitted before. */
+const RESTRICTION_MS = 1_500;
+
 export type SpaceOptions = Pick<
   DriverOptions,
   "clock" | "consensus" | "directory" | "gate" | "log" | "snapshots" | "transport"
@@ -49,6 +52,8 @@ export class SpaceMeter {
   readonly #options: SpaceOptions;
   readonly #driver: SpaceMeterDriver;
   readonly #startMs: number;
+  /** The last time at which the other voters had a quorum without this node. */
+  #quorumElsewhereAtMs = -Infinity;
 
   constructor(options: SpaceOptions, driver: SpaceMeterDriver) {
     this.#options = options;
@@ -126,7 +131,7 @@ export class SpaceMeter {
       hasShrunk: taker.hasShrunk,
       canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,
       isApplying: this.#isApplying,
-      wouldRestrictWrites: !fits && store.addsData !== null && !this.#hasQuorumElsewhere,
+      wouldRestrictWrites: !fits && store.addsData !== null && this.#isNeededForQuorum(),
     };
   }
 
@@ -165,6 +170,20 @@ export class SpaceMeter {
     const { applyLoop, appliedIndex } = this.#driver;
     const isStarting = clock.nowMs() < this.#startMs + START_MS;
     return appliedIndex < (isStarting ? log.lastIndex : applyLoop.appliableIndex);
+  }
+
+  /**
+   * A stopped log has no spare segment, so the writes in flight would take two more. It therefore
+   * waits briefly. If the others commit those writes meanwhile, the node is behind and stays so.
+   */
+  #isNeededForQuorum(): boolean {
+    const { clock, log } = this.#options;
+    if (this.#hasQuorumElsewhere) {
+      this.#quorumElsewhereAtMs = clock.nowMs();
+      return false;
+    }
+    const isStopped = log.shortage?.isDisk === true;
+    return !isStopped || clock.nowMs() >= this.#quorumElsewhereAtMs + RESTRICTION_MS;
   }
 
   /**

@@ -175,6 +175,22 @@ function positionAt(index: Index): AppliedPosition {
   };
 }
 
+describe("SnapshotTaker with a snapshot that a follower rejects", () => {
+  it("replaces it after a minute, if entries were applied since", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    await world.snapshotAt(10);
+    world.applied(11);
+    world.taker.renewRejected();
+    assert.deepEqual(world.indexes, [10]);
+    world.clock.atMs += 60_000;
+    world.taker.renewRejected();
+    await world.complete();
+    world.clock.atMs += 60_000;
+    world.taker.renewRejected();
+    assert.deepEqual(world.indexes, [10, 11]);
+  });
+});
+
 describe("SnapshotTaker with a slow state machine", () => {
   it("takes a snapshot whenever the time needed to replay the entries since the last snapshot reaches the limit", async () => {
     const world = new TakerWorld();
