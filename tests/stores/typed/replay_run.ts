@@ -66,12 +66,7 @@ class ReplayRun {
     await this.#untilCaughtUp();
     assert.deepEqual([...this.#stuck], [], "unchanged code raised an alarm");
 
-    // An edit applies only to the commands after a node's snapshot.
-    for (let index = 0; nodes.some(({ running }) => running!.status().snapshotIndex >= index);) {
-      index = nodes[0]!.running!.status().appliedIndex + 1;
-      await world.propose(this.#nextOrder());
-      await this.#untilCaughtUp();
-    }
+    await this.#orderAfterEverySnapshot();
     const stop = this.#prng.pick(["stop", "power_loss"] as const);
     if (stop === "power_loss") await world.pass(1_500);
     this.#isEdited = true;
@@ -85,6 +80,21 @@ class ReplayRun {
     await this.#untilCaughtUp();
     assert.deepEqual([...this.#stuck], [], "the previous code raised an alarm");
     for (const [order, ids] of this.#charges) assert.equal(ids.size, 1, `order ${order}`);
+  }
+
+  /** An edit applies only to the commands after a node's snapshot. */
+  async #orderAfterEverySnapshot(): Promise<void> {
+    const world = this.#world;
+    const nodes = world.cluster.nodes.map(({ running }) => running!.raft);
+    for (let tries = 0; tries < 2; tries += 1) {
+      const index = nodes[0]!.status().appliedIndex + 1;
+      await world.propose(this.#nextOrder());
+      await this.#untilCaughtUp();
+      if (nodes.every((node) => node.status().snapshotIndex < index)) return;
+      // The nodes could otherwise take turns, so that one of them takes a snapshot at each order.
+      await world.settle(Promise.all(nodes.map((node) => node.triggerSnapshot())));
+    }
+    assert.fail("a snapshot covers the last order");
   }
 
   #nextOrder(): Uint8Array {
