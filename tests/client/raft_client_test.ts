@@ -313,6 +313,21 @@ describe("RaftClient.propose if the command is not applied", () => {
     assert.ok(count > 5 && count < 30, `${count} attempts`);
   });
 
+  it("does not report a command as not applied while it resends it after an overload", async () => {
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 4_000 });
+    const deadlineMs = cluster.nowMs + 4_000;
+    cluster.node(1).on("propose", ({ request, refuse, reply }) => {
+      assert.ok(request.type === "propose");
+      if (cluster.nowMs >= deadlineMs) reply(cluster.apply(request));
+      else refuse(request.command[0] === 1 ? "changeInProgress" : "overloaded");
+    });
+    // Both time out together, and the end of the first lets the client resend the second.
+    const outcomes = Promise.allSettled([1, 2].map((byte) => client.propose(Uint8Array.of(byte))));
+    await cluster.run(6_000);
+    assert.deepEqual((await outcomes).map(({ status }) => status), ["rejected", "rejected"]);
+    assert.deepEqual(cluster.applied, []);
+  });
+
   it("fails with ShutdownError if the client is closed", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.leaderId = 0;

@@ -257,7 +257,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   /** If the operation cannot be sent, it stays parked until a node is available. */
   #resend(operation: Operation): void {
     if (this.isClosed || !this.#operationsAwaitingNode.has(operation)) return;
-    if (operation.dispatch(this.clock.nowMs())) this.#operationsAwaitingNode.delete(operation);
+    const nowMs = this.clock.nowMs();
+    // The deadline timer fails an expired operation as not applied.
+    if (operation.deadlineMs <= nowMs) return;
+    if (operation.dispatch(nowMs)) this.#operationsAwaitingNode.delete(operation);
   }
 
   get counts(): RequestCounts {
@@ -358,7 +361,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   /** Fails all waiting operations, because retrying cannot help. */
   #failAsDenied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
-    for (const operation of [...this.#operationsAwaitingNode]) {
+    for (const operation of this.#stillWaiting()) {
       const options = operation.errorOptions();
       const refusal = options.cause.observations.find(({ failure }) => failure?.detail === reason);
       const reasonCode = refusal?.failure?.reasonCode;
@@ -394,7 +397,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       : `The client was closed: ${reason}`;
     this.leaderFinder.close();
     this.#deadlineTimer.clear();
-    for (const operation of [...this.#operationsAwaitingNode]) operation.giveUp();
+    for (const operation of this.#stillWaiting()) operation.giveUp();
     for (const reject of this.#directReads.toArray()) reject(this.closeError());
     // This fails the requests in flight. Each failure admits a queued request, which fails too.
     this.directory.close();
@@ -436,7 +439,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   #rejectWaitingOperations(refusal: DeniedError): void {
     // A request to an individual node is valid whichever cluster the node belongs to.
-    for (const operation of [...this.#operationsAwaitingNode]) {
+    for (const operation of this.#stillWaiting()) {
       if (!operation.isForCluster) continue;
       const { message, fix } = errorText(refusal);
       operation.fail(new DeniedError(message, { fix, ...operation.errorOptions() }));
@@ -456,10 +459,17 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (this.#operationsAwaitingNode.size > 0) this.clock.defer(() => this.retryWaiting());
   }
 
+  /** Skips an operation that has left meanwhile, because the end of one operation can send another. */
+  *#stillWaiting(): Generator<Operation> {
+    for (const operation of [...this.#operationsAwaitingNode]) {
+      if (this.#operationsAwaitingNode.has(operation)) yield operation;
+    }
+  }
+
   #onTimer(): void {
     const nowMs = this.clock.nowMs();
     let earliestMs = Infinity;
-    for (const operation of [...this.#operationsAwaitingNode]) {
+    for (const operation of this.#stillWaiting()) {
       if (operation.deadlineMs <= nowMs) operation.giveUp();
       else earliestMs = Math.min(earliestMs, operation.deadlineMs);
     }
