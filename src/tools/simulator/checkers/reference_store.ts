@@ -9,7 +9,7 @@
  * @module
  */
 import { isSameBytes } from "../../../base/bytes.ts";
-import { HISTORY_CHANGES_DEFAULT } from "../../../base/limits.ts";
+import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../../base/limits.ts";
 import { comesBefore, toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { ApplyContext } from "../../../core/state_machine/state_machine.ts";
 import { type Bytes, FORMAT_MIN, type Index, type LogTimeMs } from "../../../base/types.ts";
@@ -65,6 +65,8 @@ export class ReferenceStore {
   readonly #results = new Map<Index, KvResult>();
   #nowMs: LogTimeMs = 0;
   #changesMax = HISTORY_CHANGES_DEFAULT;
+  /** A command has allowed the nodes to discard the revisions before this one. */
+  #discardableBefore: Index = 0;
 
   /** Returns the revision that the store reports after applying the entry at `index`. */
   lastRevisionAt(index: Index): Index {
@@ -77,7 +79,8 @@ export class ReferenceStore {
     const compacted = this.changes.findLast((change) => change.revision < keptFrom);
     const kept = this.changes.filter((change) => change.revision >= (compacted?.revision ?? 0));
     const isBounded = kept.length > this.#changesMax || keptFrom === this.firstHistoryRevision;
-    if (revision < keptFrom && isBounded) return;
+    const wasDiscarded = keptFrom <= this.#discardableBefore;
+    if (revision < keptFrom && (isBounded || wasDiscarded)) return;
     throw new PropertyViolation(
       "Older revisions",
       `revision ${revision} was reported as compacted (history starts at ${keptFrom}), but only ` +
@@ -175,6 +178,14 @@ export class ReferenceStore {
       }
       case "keepHistory":
         this.#changesMax = command.changesMax;
+        // The model counts no bytes, so a lower size limit may remove any earlier revision.
+        if (command.bytesMax < HISTORY_BYTES_DEFAULT) this.#discardableBefore = this.lastIndex + 1;
+        return;
+      case "compact":
+        this.#discardableBefore = Math.max(this.#discardableBefore, command.revision);
+        return;
+      case "discardHistory":
+        this.#discardableBefore = this.lastRevisionAt(this.lastIndex) + 1;
         return;
       case "setQuota":
         // A quota only rejects commands before they enter the log.

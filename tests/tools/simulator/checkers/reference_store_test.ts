@@ -71,6 +71,21 @@ describe("ReferenceStore", () => {
     assert.equal(toSortedJson(known), toSortedJson(kept));
     assert.equal(known.length, 7);
   });
+
+  const discards: KvCommand[] = [
+    { type: "discardHistory" },
+    { type: "compact", revision: 2 },
+    { type: "keepHistory", changesMax: 100, bytesMax: 1 },
+  ];
+  for (const discard of discards) {
+    it(`accepts the loss of the revisions before ${discard.type}, but of no later one`, () => {
+      const commands = [put("a", "1"), put("a", "2"), discard, put("a", "3"), put("a", "4")];
+      const { referenceStore } = worldOf(commands);
+      const { keptFrom } = worldOf(commands.slice(0, 3)).store.history;
+      referenceStore.checkCompacted(1, { keptFrom });
+      assert.throws(() => referenceStore.checkCompacted(4, { keptFrom: 5 }), PropertyViolation);
+    });
+  }
 });
 
 describe("WatchRule", () => {
