@@ -76,7 +76,8 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#isClosing || this.#closeResult !== null || bytes.length === 0) return true;
+    if (this.#isClosing || this.#isClosed || this.#closeResult !== null) return true;
+    if (bytes.length === 0) return true;
     const taken = this.#writeQueue.length === 0 ? Math.max(0, this.#socket.write(bytes)) : 0;
     if (taken === bytes.length) return true;
     this.#writeQueue.push(taken === 0 ? bytes : bytes.subarray(taken));
@@ -170,6 +171,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   closed(error: Error | null): void {
     if (this.#acceptedConnection !== null) acceptedConnections.remove(this.#acceptedConnection);
     this.#isClosed = true;
+    // Pending requests may refer to this stream for a long time, and no budget counts it any more.
+    this.#writeQueue.length = 0;
+    this.#queuedBytes = 0;
     this.#lingerTimer?.cancel();
     const failure = error === null
       ? null

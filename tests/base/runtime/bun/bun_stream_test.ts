@@ -108,6 +108,18 @@ describe("BunStream", () => {
     await once(server.close(), "close");
   });
 
+  it("frees its unsent data when the connection ends", { skip }, async () => {
+    const server = net.createServer((socket) => socket.once("data", () => socket.resetAndDestroy()));
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
+    const closed = new Promise((closed) => stream.start({ data: () => {}, closed }));
+    assert.equal(stream.write(new Uint8Array(32 * REPLY_BYTES)), false);
+    await closed;
+    assert.equal(stream.writeBufferedBytes, 0);
+    await once(server.close(), "close");
+  });
+
   it("handles a connection that is reset before accept", { skip }, () => acceptReset(null));
 
   it("handles a reset before accept on a TLS listener", { skip }, async () => {
