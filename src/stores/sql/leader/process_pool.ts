@@ -18,7 +18,7 @@ import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { WORK_RESERVE } from "../../../base/limits.ts";
 import { spareMemoryBytes } from "../../../base/runtime/spare_memory.ts";
-import { REQUEST_COPIES } from "../../../base/runtime/memory_budgets.ts";
+import { budgetBytes, REQUEST_COPIES } from "../../../base/runtime/memory_budgets.ts";
 import { DEFAULT_SQL_LIMITS } from "../protocol/sql_limits.ts";
 import {
   type SqlReport,
@@ -43,6 +43,8 @@ const PRIVATE_PROCESSES_MAX = 8;
 const PROCESS_BYTES = 48 * 1024 * 1024;
 /** The memory of a process that has only started. Its watchdog limits the growth. */
 const NEW_PROCESS_BYTES = 16 * 1024 * 1024;
+/** The memory budget allows at least this many readers, so that a long read does not block all. */
+const READERS_MIN = 2;
 /** After a read has run this long, a read that must run alone no longer holds up the others. */
 const LONG_READ_MS = 2_000;
 const GAUGED_BODY_BYTES = 1024 * 1024;
@@ -127,11 +129,10 @@ export class ProcessPool {
   }
 
   canAddReader(purpose: ReaderPurpose): boolean {
-    const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
     const count = this.#withPurpose(purpose).length;
     // Without a second reader, a small read would wait for the end of a long one.
     const processBytes = purpose === "reads" && count === 1 ? NEW_PROCESS_BYTES : PROCESS_BYTES;
-    return count < readers && (count === 0 || this.#fitsProcess(processBytes));
+    return count < this.#readersMax && (count === 0 || this.#fitsProcess(processBytes));
   }
 
   /** True if reads wait because of the memory limit. */
@@ -211,6 +212,13 @@ export class ProcessPool {
   async close(): Promise<void> {
     for (const worker of this.workers) this.kill(worker);
     if (this.workers.size > 0) await new Promise<void>((resolve) => this.#onPoolEmpty = resolve);
+  }
+
+  /** Idle processes are small, so the free memory does not show how many can work at once. */
+  get #readersMax(): number {
+    const { limits: { readers = DEFAULT_SQL_LIMITS.readers }, host } = this.#parts;
+    const bytesMax = budgetBytes("sqlReaders", host.memory?.read()?.limitBytes ?? Infinity);
+    return Math.min(readers, Math.max(READERS_MIN, Math.floor(bytesMax / PROCESS_BYTES)));
   }
 
   get #hasMemoryForProcess(): boolean {

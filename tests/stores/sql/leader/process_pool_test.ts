@@ -14,9 +14,9 @@ import type {
 import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
 
 /** A pool with one started reader. The test decides when a process reports, and how late. */
-function createPool(limits = {}) {
+function createPool(limits = {}, limitMib = 1024) {
   let nowMs = 0;
-  const memory = new ManualMemory(1024 * MIB);
+  const memory = new ManualMemory(limitMib * MIB);
   const parts = {
     host: { clock: { nowMs: () => nowMs }, memory },
     limits,
@@ -86,6 +86,16 @@ describe("ProcessPool", () => {
 });
 
 describe("ProcessPool near its memory limit", () => {
+  it("starts only as many readers as can grow at the same time", () => {
+    const canAddThird = (limitMib: number) => {
+      const { pool, load, readers } = createPool({}, limitMib);
+      load();
+      assert.equal(readers().length, 2);
+      return pool.canAddReader("reads");
+    };
+    assert.deepEqual([256, 512].map(canAddThird), [false, true]);
+  });
+
   it("queues a large request behind another task only if its copies fit", () => {
     const { pool, memory, load, readers } = createPool();
     const call = { body: new Uint8Array(2 * MIB) } as PipelineCall;

@@ -1,6 +1,6 @@
 /** A real SQLite process, whose watchdog reads the limit and the use from files of the test. */
 import assert from "node:assert/strict";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { exceededLimitOf } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
 import { MIB } from "../../../kit/manual_memory.ts";
@@ -13,7 +13,9 @@ const SLOW = `${NUMBERS} SELECT count(*) FROM n`;
 const GROWING = `${NUMBERS} SELECT length(group_concat(hex(zeroblob(100)), '')) FROM n`;
 
 /** Runs a test with a process in a group that uses 250 of 256 MiB. */
-function inReserve(test: (child: Child, setUse: (bytes: number) => void) => Promise<void>) {
+function inReserve(
+  test: (child: Child, setUse: (bytes: number) => void, root: string) => Promise<void>,
+) {
   return withChild(async (_, { path }) => {
     const root = `${path}.root`;
     const group = `${root}/sys/fs/cgroup`;
@@ -25,7 +27,7 @@ function inReserve(test: (child: Child, setUse: (bytes: number) => void) => Prom
     setUse(250 * MIB);
     const child = new Child(path, "guard", root);
     try {
-      await test(child, setUse);
+      await test(child, setUse, root);
     } finally {
       child.process.kill();
       await child.exited;
@@ -43,6 +45,15 @@ describe("The watchdog of a SQLite process", () => {
       await child.expect([[SLOW, "300000"]]);
       await assert.rejects(child.run([GROWING]));
       assert.equal(exceededLimitOf(await child.exited), 256 * MIB);
+    }),
+  );
+
+  it(
+    "asks the kernel to end this process before the node",
+    { skip },
+    inReserve(async (child, _, root) => {
+      await child.expect([["SELECT 1", "1"]]);
+      assert.equal(readFileSync(`${root}/proc/self/oom_score_adj`, "utf8"), "1000");
     }),
   );
 

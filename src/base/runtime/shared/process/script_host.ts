@@ -7,6 +7,7 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import { Worker } from "node:worker_threads";
+import { orElse } from "../../../or_else.ts";
 import { budgetBytes } from "../../memory_budgets.ts";
 
 const { process } = globalThis;
@@ -63,8 +64,14 @@ export function guardProcess(bytesMax: number, message: string): void {
   // A terminal or a service manager signals all processes, but the parent needs time to shut down.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
   const systemRoot = process.env["SCRIPT_SYSTEM_ROOT"];
+  if (systemRoot !== undefined) volunteerForOomKill(systemRoot);
   const workerData: WatchdogData = { flags, parent, bytesMax, message, systemRoot };
   new Worker(process.env["SCRIPT_WATCHDOG"]!, { eval: true, workerData }).on("error", abort);
+}
+
+/** If the watchdog comes too late, the kernel should end this process, which the parent can replace. */
+function volunteerForOomKill(systemRoot: string): void {
+  orElse(() => fs.writeFileSync(`${systemRoot}/proc/self/oom_score_adj`, "1000"), undefined);
 }
 
 /** Makes the watchdog measure the growth of this process from here. */
