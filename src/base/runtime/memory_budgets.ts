@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { WORK_RESERVE } from "../limits.ts";
+import { BUFFER_RESERVE } from "../limits.ts";
 import type { Clock, MemoryGauge } from "./runtime.ts";
 import { spareMemoryBytes } from "./spare_memory.ts";
 
@@ -54,6 +54,8 @@ const SHARES = {
   unsentResults: 1 / 4,
   /** SQL responses that wait for a commit. */
   heldReplies: 1 / 16,
+  /** The SQLite processes for reads, and those for read-only transactions. */
+  sqlReaders: 1 / 3,
   /** The garbage of each SQLite process. */
   sqliteGarbage: 1 / 32,
   /** The etcd ranges that are being read. */
@@ -129,7 +131,7 @@ export class MemoryBudgets {
     if (bytes <= UNCHECKED_BYTES) return true;
     const bytesMax = this.bytesMax(budget);
     if (bytes <= GUARANTEED_PART * bytesMax) return true;
-    const spareBytes = spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+    const spareBytes = spareMemoryBytes(this.#gauge?.read(), BUFFER_RESERVE);
     return bytes <= Math.min(bytesMax, SPARE_PART * spareBytes);
   }
 }

@@ -75,6 +75,7 @@ export async function untilEndOrKill(
   const hasKill = () => groups.some(({ oomKillCount }) => oomKillCount > 0);
   const look = () => hasEnded || hasKill() || null;
   await eventually({ what: "the end of the test", look, withinMs: TEST_TIMEOUT_MS });
-  assert.equal(hasKill(), false, "the kernel has ended a process");
+  const killCounts = groups.map(({ oomKillCount }) => oomKillCount);
+  assert.equal(hasKill(), false, `the kernel has ended processes, by group: ${killCounts}`);
   await work;
 }

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { ENTRY_BYTES_MAX, WORK_RESERVE } from "../../../base/limits.ts";
+import { BUFFER_RESERVE, ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import type { Clock, MemoryGauge, TimerHandle } from "../../../base/runtime/runtime.ts";
 import { spareMemoryBytes } from "../../../base/runtime/spare_memory.ts";
 import { MemoryBudgets, REQUEST_COPIES } from "../../../base/runtime/memory_budgets.ts";
@@ -200,7 +200,7 @@ export class LargeRequests {
   #mayStart(entry: Entry, { runningBytes, oldest, stalledBytes }: Tally): boolean {
     const { bytes, sizeClass } = entry;
     const peakBytes = this.copies * (runningBytes.medium + runningBytes.large + bytes);
-    const fitsInMemory = peakBytes <= spareMemoryBytes(this.#memory?.read(), WORK_RESERVE);
+    const fitsInMemory = peakBytes <= spareMemoryBytes(this.#memory?.read(), BUFFER_RESERVE);
     if (fitsInMemory && peakBytes <= this.#budgets.bytesMax("requests")) return true;
     // Earlier requests have left their copies as garbage.
     if (!fitsInMemory) this.collector?.collect();

@@ -57,6 +57,11 @@ describe("LargeRequests", () => {
     assert.equal(statesOf([enqueue(15 * MIB), enqueue(2_700_000)]), "running,running");
   });
 
+  it("leaves memory for a large response and for replication beside concurrent requests", () => {
+    const { enqueue } = sqlNode(256, 100);
+    assert.equal(statesOf([enqueue(5 * MIB), enqueue(5 * MIB)]), "running,waiting");
+  });
+
   it("admits the concurrent chunks of an import like one request", () => {
     const { largeRequests } = sqlNode(256, 220);
     const outcomes = Array.from({ length: 10 }, () => typeof largeRequests.admit(MIB));
