@@ -21,14 +21,12 @@ import {
 
 const folder = "tests/e2e";
 const SMOKE_TEST = `${folder}/smoke_test.ts`;
-/** Some seeds still end a node, so only the long stage `memory_load` runs this file. */
-const MEMORY_LOAD_TEST = `${folder}/memory_load_test.ts`;
 
 const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
-  ...["guides", "agenda_kills", "file_systems", "memory_limit"],
+  ...["guides", "agenda_kills", "file_systems", "memory_limit", "memory_load"],
   ...["sql_orms", "package", "examples", "self_managed_service"],
   ...["sql_operations", "chaos", "kubernetes", "http_lock", "cli_demo", "live_page", "commands"],
   ...["tls", "autopilot", "full_disk", "strace_failure", "mixed_runtimes", "http_api"],
@@ -68,9 +66,7 @@ function groupFiles(files: readonly string[]): [name: string, files: string[]][]
 }
 
 export function findEndToEnd(root: string): string[] {
-  return findFiles(root, folder).filter((file) =>
-    file.endsWith("_test.ts") && file !== SMOKE_TEST && file !== MEMORY_LOAD_TEST
-  );
+  return findFiles(root, folder).filter((file) => file.endsWith("_test.ts") && file !== SMOKE_TEST);
 }
 
 /** Runs end-to-end test files, several groups at a time. */
@@ -122,7 +118,7 @@ export const memoryLoadStage: Stage = {
   tier: "long",
   after: ["build"],
   parts: (context) => [
-    () => runEndToEnd(context, "memory_load", { files: [MEMORY_LOAD_TEST] }),
+    () => runEndToEnd(context, "memory_load", { files: [`${folder}/memory_load_test.ts`] }),
   ],
 };
 
