@@ -3,7 +3,7 @@
  *
  * @module
  */
-import Table from "cli-table3";
+import { alignColumns } from "../../src/tools/cli/format/draw_table.ts";
 import { figureColumns, type Figures, mediansOf } from "./figures.ts";
 import type { Measurement } from "./scenario.ts";
 
@@ -70,12 +70,7 @@ export function tablesOf(results: readonly Result[]): string {
     const rows = results.filter((result) => result.scenario === scenario);
     const columns = Object.keys(figureColumns)
       .filter((name) => rows.some(({ medians }) => medians[name] !== undefined));
-    const table = new Table({
-      head: ["", "system", ...columns.map((name) => figureColumns[name]!.title)],
-      style: { head: [], border: [] },
-      chars: { "mid": "", "left-mid": "", "mid-mid": "", "right-mid": "" },
-      colAligns: ["left", "left", ...columns.map(() => "right" as const)],
-    });
+    const table = [["", "system", ...columns.map((name) => figureColumns[name]!.title)]];
     rows.forEach(({ name, system, medians, ratios }, row) => {
       const isSame = rows[row - 1]?.name === name;
       table.push([isSame ? "" : name, system, ...columns.map((column) => shown(medians[column]))]);
@@ -87,6 +82,6 @@ export function tablesOf(results: readonly Result[]): string {
       );
       table.push(["", `raft / ${system}`, ...ratioCells]);
     });
-    return table.toString();
+    return alignColumns(table);
   }).join("\n\n");
 }

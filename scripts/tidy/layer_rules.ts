@@ -98,6 +98,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "zod", home: "src/core/config/settings.ts" },
   { name: "commander", home: "src/tools/cli/line/parser.ts" },
   { name: "cliffy", home: "src/tools/cli/commands/dev/dev_prompt.ts" },
+  { name: "string-width", home: "src/tools/cli/format/string_width.cjs" },
   { name: "cli-progress", home: "src/tools/cli/output/progress_bar.ts" },
   { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
   { name: "@peculiar/x509", home: "src/core/x509/x509_library.ts" },

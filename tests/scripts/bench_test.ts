@@ -53,10 +53,10 @@ describe("Results", () => {
 
   it("prints ratios only for metrics that measure performance", () => {
     const lines = tablesOf(results.list()).split("\n").filter((line) => line.includes("other"));
-    const cells = lines.map((line) => line.split("│").map((cell) => cell.trim()).slice(2, -1));
+    const cells = lines.map((line) => line.trim().split(/ {2,}/));
     assert.deepEqual(cells, [
       ["other", "80", "12.5", "0.5"],
-      ["raft / other", "× 5", "× 0.2", ""],
+      ["raft / other", "× 5", "× 0.2"],
     ]);
   });
 });

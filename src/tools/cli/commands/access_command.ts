@@ -17,6 +17,7 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import { clusterLabel } from "../cluster/cluster_label.ts";
 import { askYesNo } from "../terminal.ts";
 import { fetchMembership } from "../cluster/member_change.ts";
+import { padToWidth, widestOf } from "../format/text_width.ts";
 
 const NAME = {
   placeholder: "NAME",
@@ -32,8 +33,10 @@ function accessRulesResult({ rules, revision }: KvAccessResult): CommandResult {
   const rows = rules.map((
     { name, may, prefix },
   ) => [name, may, isSqlRule({ prefix }) ? "--sql" : printable(prefix) || '""']);
-  const widest = Math.max(0, ...rows.map(([name]) => name!.length));
-  const lines = rows.map(([name, may, prefix]) => `${name!.padEnd(widest)}  ${may}  ${prefix}\n`);
+  const widest = widestOf(rows.map(([name]) => name!));
+  const lines = rows.map(([name, may, prefix]) =>
+    `${padToWidth(name!, widest)}  ${may}  ${prefix}\n`
+  );
   return {
     document: {
       rules: rules.map(({ name, may, prefix }) => ({

@@ -14,6 +14,7 @@ import { checkConfigurationFile, readConfigurationFile } from "../settings/read_
 import { readVariable, type ResolvedField, resolveFields } from "../settings/resolve_settings.ts";
 import type { JsonObject } from "../format/json.ts";
 import { readStandardInput } from "../terminal.ts";
+import { padToWidth, widestOf } from "../format/text_width.ts";
 
 function describeSettingSource({ field, source }: ResolvedField, path: string | undefined): string {
   switch (source) {
@@ -71,10 +72,10 @@ export const configShow = declareCommand({
       variable: one.field.environment,
     }));
     const width = Math.max(...rows.map(({ name }) => name.length));
-    const valueWidth = Math.max(...rows.map(({ value }) => (value ?? "-").length));
+    const valueWidth = widestOf(rows.map(({ value }) => value ?? "-"));
     const lines = rows.map(({ name, value, source }) => {
       const start = `${name.padEnd(width)}  ${value ?? "-"}`;
-      return explain ? `${start.padEnd(width + 2 + valueWidth)}  ${source}` : start;
+      return explain ? `${padToWidth(start, width + 2 + valueWidth)}  ${source}` : start;
     });
     const entries = rows.map(({ name, value, source, variable }) =>
       [name, explain ? { value, source, variable } : value] as const

@@ -15,7 +15,7 @@ import { keyFields, printable, valueFields } from "../bytes_text.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import type { JsonObject } from "../format/json.ts";
-import { alignColumns } from "../format/style.ts";
+import { alignColumns } from "../format/draw_table.ts";
 import { readOptions } from "../key_value_requests.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { OP_NAMES } from "./watch/change_fields.ts";

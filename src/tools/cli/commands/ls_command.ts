@@ -25,6 +25,7 @@ import { pageOptions, revisionSetting } from "../key_value_requests.ts";
 import { commandHint, flagWithValue } from "../line/suggested_command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { KeyPattern } from "./key_pattern.ts";
+import { padToWidth, widestOf } from "../format/text_width.ts";
 
 /** How often a listing starts if its revision is compacted before the first output. */
 const LIST_TRIES = 3;
@@ -172,14 +173,11 @@ class ListingProgress {
   formatLines(entries: readonly LevelEntry[]): string[] {
     const names = entries.map(({ key }) => printable(key));
     if (!this.#flags.values) return names;
-    this.#keyColumnWidth = names.reduce(
-      (width, name) => Math.max(width, name.length),
-      this.#keyColumnWidth,
-    );
+    this.#keyColumnWidth = Math.max(this.#keyColumnWidth, widestOf(names));
     return entries.map((entry, position) =>
       entry.isPrefix
         ? names[position]!
-        : `${names[position]!.padEnd(this.#keyColumnWidth)}  ${printable(entry.value)}`
+        : `${padToWidth(names[position]!, this.#keyColumnWidth)}  ${printable(entry.value)}`
     );
   }
 

@@ -33,7 +33,7 @@ import { probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { lockOutNotes } from "../cluster/removal_advice.ts";
 import { commandHint } from "../line/suggested_command.ts";
-import { alignColumns } from "../format/style.ts";
+import { alignColumns } from "../format/draw_table.ts";
 import { credentialFlags, withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
 import { COPY_SETTINGS_FIX, shellQuote } from "../../../base/advice.ts";
 

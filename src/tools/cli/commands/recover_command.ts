@@ -33,7 +33,7 @@ import { findBlockingProblem, oneCopyNotes, rejoinRefusal } from "./log/director
 import { issuedRevisions } from "../../../server/backup/issued_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
-import { alignColumns } from "../format/style.ts";
+import { alignColumns } from "../format/draw_table.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, COPY_SETTINGS_FIX, shellQuote, tlsFlagsFor } from "../../../base/advice.ts";

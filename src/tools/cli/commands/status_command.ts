@@ -42,7 +42,8 @@ import { probeTimeouts, repeatTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
-import { alignColumns, type Style } from "../format/style.ts";
+import { alignColumns } from "../format/draw_table.ts";
+import type { Style } from "../format/style.ts";
 import { tlsFilesOf } from "../tls_flags.ts";
 
 const COLUMNS = [

@@ -17,7 +17,8 @@ import {
 import { repeatTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
-import { alignColumns, type Style } from "../format/style.ts";
+import { alignColumns } from "../format/draw_table.ts";
+import type { Style } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
 

@@ -1,45 +1,76 @@
 /**
- * Draws a table with borders, for `-o table`.
+ * Lays out text in columns, with borders for `-o table` or without them.
  *
  * @module
  */
-import type Table from "cli-table3";
 import type { Style } from "./style.ts";
+import { displayWidth, padToWidth } from "./text_width.ts";
 
-/** The layout of cli-table3 takes quadratic time, so a long table is drawn in chunks. */
-const CHUNK_ROWS = 100;
-/** The top border of a later chunk is the line between two rows. */
-const CONTINUED = { "top-left": "├", "top-mid": "┼", "top-right": "┤" };
+type Row = readonly string[];
 
-/** Cached, because on Node.js even a repeated `import()` takes real time. */
-let library: Promise<{ default: typeof Table }> | undefined;
+/** The left, inner and right joints of each horizontal line. */
+const JOINTS = { top: "┌┬┐", middle: "├┼┤", bottom: "└┴┘" } as const;
 
-export async function drawTable(
-  { columns, rows }: {
-    readonly columns: readonly string[];
-    readonly rows: readonly (readonly string[])[];
-  },
+/** The column widths of one table. They can grow while a streamed table is printed. */
+export class TableLayout {
+  readonly #widths: number[] = [];
+  readonly #widthMax: number;
+
+  /** A cell that is wider than `widthMax` overflows its column. */
+  constructor(widthMax = Infinity) {
+    this.#widthMax = widthMax;
+  }
+
+  /** Widens the columns so that these rows fit. */
+  fit(rows: readonly Row[]): void {
+    const widths = this.#widths;
+    for (const row of rows) {
+      for (let at = 0; at < row.length; at += 1) {
+        widths[at] = Math.min(this.#widthMax, Math.max(widths[at] ?? 0, displayWidth(row[at]!)));
+      }
+    }
+  }
+
+  rule(position: keyof typeof JOINTS): string {
+    const [left, inner, right] = JOINTS[position];
+    return `${left}${this.#widths.map((width) => "─".repeat(width + 2)).join(inner)}${right}\n`;
+  }
+
+  borderedLine(row: Row): string {
+    const cells = this.#widths.map((width, at) => padToWidth(row[at] ?? "", width));
+    return `│ ${cells.join(" │ ")} │\n`;
+  }
+
+  borderlessLine(row: Row): string {
+    const cells = row.map((cell, at) => padToWidth(cell, this.#widths[at]!));
+    return `${cells.join("  ").trimEnd()}\n`;
+  }
+}
+
+/** Returns one row for each line of the tallest cell. */
+function splitIntoLines(row: Row): Row[] {
+  if (!row.some((cell) => cell.includes("\n"))) return [row];
+  const cells = row.map((cell) => cell.split("\n"));
+  const length = Math.max(...cells.map((lines) => lines.length));
+  return Array.from({ length }, (_, line) => cells.map((lines) => lines[line] ?? ""));
+}
+
+/** Draws a table with borders, and a line between any two rows. */
+export function drawTable(
+  { columns, rows }: { readonly columns: Row; readonly rows: readonly Row[] },
   style: Style,
-): Promise<string> {
-  const { default: Drawing } = await (library ??= import("cli-table3"));
-  const draw = (chunk: number, colWidths: number[]): { text: string; widths: number[] } => {
-    const drawing = new Drawing({
-      ...(chunk === 0 ? { head: columns.map(style.bold) } : { chars: CONTINUED }),
-      colWidths,
-      style: { head: [], border: [] },
-    });
-    const start = chunk * CHUNK_ROWS;
-    for (const row of rows.slice(start, start + CHUNK_ROWS)) drawing.push([...row]);
-    // `toString` computes the missing widths.
-    return { text: drawing.toString(), widths: drawing.options.colWidths as number[] };
-  };
-  const length = Math.max(1, Math.ceil(rows.length / CHUNK_ROWS));
-  const drafts = Array.from({ length }, (_, chunk) => draw(chunk, []));
-  const widths = columns.map((_, column) =>
-    drafts.reduce((widest, draft) => Math.max(widest, draft.widths[column] ?? 0), 0)
-  );
-  return drafts.map((draft, chunk) => {
-    const { text } = draft.widths.join() === widths.join() ? draft : draw(chunk, widths);
-    return chunk === length - 1 ? `${text}\n` : text.slice(0, text.lastIndexOf("\n") + 1);
-  }).join("");
+): string {
+  const header = splitIntoLines(columns).map((line) => line.map(style.bold));
+  const blocks = [header, ...rows.map(splitIntoLines)];
+  const layout = new TableLayout();
+  for (const lines of blocks) layout.fit(lines);
+  const texts = blocks.map((lines) => lines.map((line) => layout.borderedLine(line)).join(""));
+  return layout.rule("top") + texts.join(layout.rule("middle")) + layout.rule("bottom");
+}
+
+/** Aligns rows without borders. The result has no final line break. */
+export function alignColumns(rows: readonly Row[]): string {
+  const layout = new TableLayout();
+  layout.fit(rows);
+  return rows.map((row) => layout.borderlessLine(row)).join("").slice(0, -1);
 }

@@ -1,9 +1,10 @@
 /**
- * Text formatting for terminals: colours, line wrapping and column alignment.
+ * Text formatting for terminals: colours and line wrapping.
  *
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
+import { displayWidth } from "./text_width.ts";
 
 export interface Style {
   readonly isColored: boolean;
@@ -121,28 +122,4 @@ export function labeledLines(
   return rows
     .map(([label, text]) => label.padEnd(LABELED_COLUMN) + wrapMessage(text, layout))
     .join("\n");
-}
-
-/**
- * Returns the width of a text in a terminal. It ignores colour codes, and assumes that each
- * character is one column wide.
- */
-export function displayWidth(text: string): number {
-  // deno-lint-ignore no-control-regex
-  return [...text.replace(/\x1b\[\d+m/g, "")].length;
-}
-
-export function alignColumns(rows: readonly (readonly string[])[]): string {
-  const widths: number[] = [];
-  for (const row of rows) {
-    row.forEach((cell, column) => {
-      widths[column] = Math.max(widths[column] ?? 0, cell.length);
-    });
-  }
-  return rows.map((row) =>
-    row
-      .map((cell, column) => column === row.length - 1 ? cell : cell.padEnd(widths[column]!))
-      .join("  ")
-      .trimEnd()
-  ).join("\n");
 }

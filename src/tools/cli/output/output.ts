@@ -21,6 +21,7 @@ import {
   readFieldBytes,
 } from "../format/json.ts";
 import { type Style, wrapMessage } from "../format/style.ts";
+import { padToWidth, widestOf } from "../format/text_width.ts";
 
 export interface OutputOptions extends ItemOptions {
   /**
@@ -43,8 +44,10 @@ export function writeText(stream: OutputStream, text: string): Promise<void> {
 
 function formatFields(document: JsonObject): string {
   const entries = Object.entries(document).filter(([, value]) => value !== undefined);
-  const width = Math.max(0, ...entries.map(([name]) => name.length));
-  return entries.map(([name, value]) => `${name.padEnd(width)}  ${formatValue(value)}\n`).join("");
+  const width = widestOf(entries.map(([name]) => name));
+  return entries.map(([name, value]) => `${padToWidth(name, width)}  ${formatValue(value)}\n`).join(
+    "",
+  );
 }
 
 /** Wraps only the single-line elements of a list, so that tables stay intact. */
@@ -109,7 +112,7 @@ export async function renderResult(
     await output.write(formatJson(result.document, output.isTerminal));
   } else if (options.format === "table") {
     const table = result.table ?? tableFromDocument(result.document);
-    await writeText(output, await drawTable(table, style));
+    await writeText(output, drawTable(table, style));
   } else if (result.text instanceof Uint8Array) {
     await writeRaw(output, result.text, needsNewline);
   } else {

@@ -2,14 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
-import { drawTable } from "../../../../src/tools/cli/format/draw_table.ts";
-import { createStyle } from "../../../../src/tools/cli/format/style.ts";
 import { AdviceWorld, TYPED } from "../cluster/advice_world.ts";
 import { textOf } from "../line_world.ts";
 import { nodeAddress } from "../node_lines.ts";
-
-// The first table loads a module, which takes real time.
-await drawTable({ columns: ["a"], rows: [["b"]] }, createStyle(false));
 
 const HOUR_MS = 3_600_000;
 

@@ -1,37 +1,53 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import Drawing from "cli-table3";
-import { drawTable } from "../../../../src/tools/cli/format/draw_table.ts";
+import stringWidth from "string-width";
+import { alignColumns, drawTable } from "../../../../src/tools/cli/format/draw_table.ts";
 import { createStyle } from "../../../../src/tools/cli/format/style.ts";
+import { displayWidth } from "../../../../src/tools/cli/format/text_width.ts";
 
 const columns = ["id", "name"];
-const names = new Map([[3, "two\nlines"], [120, "広い文字の名前です"], [130, ""]]);
-const tableRows = (length: number): string[][] =>
-  Array.from({ length }, (_, row) => [`${row}`, names.get(row) ?? "a"]);
 
 describe("drawTable", () => {
-  it("draws the same table as a single drawing would", async () => {
-    const style = createStyle(true);
-    for (const length of [0, 1, 100, 101, 250]) {
-      const rows = tableRows(length);
-      const whole = new Drawing({ head: columns.map(style.bold), style: { head: [], border: [] } });
-      whole.push(...rows);
-      assert.equal(await drawTable({ columns, rows }, style), `${whole.toString()}\n`);
-    }
+  it("aligns wide characters, combining marks and cells with several lines", () => {
+    const rows = [["1", "two\nlines"], ["2", "広い字"], ["3", "e\u0301👍🏽"], ["", ""]];
+    assert.deepEqual(drawTable({ columns, rows }, createStyle(false)).split("\n"), [
+      "┌────┬────────┐",
+      "│ id │ name   │",
+      "├────┼────────┤",
+      "│ 1  │ two    │",
+      "│    │ lines  │",
+      "├────┼────────┤",
+      "│ 2  │ 広い字 │",
+      "├────┼────────┤",
+      "│ 3  │ e\u0301👍🏽    │",
+      "├────┼────────┤",
+      "│    │        │",
+      "└────┴────────┘",
+      "",
+    ]);
   });
 
-  it("limits the rows of each drawing, because its layout takes quadratic time", async () => {
-    const { toString } = Drawing.prototype;
-    const lengths: number[] = [];
-    Drawing.prototype.toString = function (this: Drawing.Table): string {
-      lengths.push(this.length);
-      return toString.call(this);
-    };
-    try {
-      await drawTable({ columns, rows: tableRows(500) }, createStyle(false));
-    } finally {
-      Drawing.prototype.toString = toString;
+  it("draws only the header of an empty table, and gives colour codes no width", () => {
+    assert.equal(
+      drawTable({ columns: ["id"], rows: [] }, createStyle(true)),
+      "┌────┐\n│ \x1b[1mid\x1b[22m │\n└────┘\n",
+    );
+  });
+});
+
+describe("alignColumns", () => {
+  it("aligns wide characters, and leaves no space at the end of a line", () => {
+    assert.equal(alignColumns([["広い", "a"], ["b", "cd"], ["c", ""]]), "広い  a\nb     cd\nc");
+  });
+});
+
+describe("displayWidth", () => {
+  it("agrees with string-width in and around the ranges that it measures itself", () => {
+    for (const [first, last] of [[0, 0x5ff], [0x2000, 0x206f]] as const) {
+      for (let code: number = first; code <= last; code += 1) {
+        const text = `a${String.fromCharCode(code)}`;
+        assert.equal(displayWidth(text), stringWidth(text), `U+${code.toString(16)}`);
+      }
     }
-    assert.equal(Math.max(...lengths), 100);
   });
 });

@@ -46,7 +46,7 @@ import { interruptible, onStopSignals } from "../../terminal.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
 import { openDownload } from "../snapshot/open_download.ts";
 import { openDestination } from "./open_destination.ts";
-import { alignColumns } from "../../format/style.ts";
+import { alignColumns } from "../../format/draw_table.ts";
 
 /** A null `keep` retains all backups. */
 interface BackupTarget {

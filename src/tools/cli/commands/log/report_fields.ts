@@ -13,7 +13,7 @@ import {
 import type { LogTail } from "../../../../core/storage/inspection/log_walk.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { alignColumns } from "../../format/style.ts";
+import { alignColumns } from "../../format/draw_table.ts";
 import { problemFields, problemLabel, problemText } from "./data_directory.ts";
 import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 

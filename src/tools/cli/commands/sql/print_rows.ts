@@ -13,13 +13,14 @@ import { counted } from "../../../../base/counted.ts";
 import type { SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { printable, printableLines, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { drawTable } from "../../format/draw_table.ts";
+import { drawTable, TableLayout } from "../../format/draw_table.ts";
 import { escapeControls, type Json, splitFieldPath } from "../../format/json.ts";
 import {
   decodeCell,
   type StatementResult,
 } from "../../../../stores/sql/protocol/statement_result.ts";
 import { cellToCsv, cellToJson, cellToText, needsApostrophe } from "./sql_result.ts";
+import { paddingFor, widestOf } from "../../format/text_width.ts";
 
 export const MODES = ["list", "tabs", "csv", "column", "table", "box", "line", "json"] as const;
 type Mode = (typeof MODES)[number];
@@ -98,7 +99,7 @@ export async function printRows(
   // `drawTable` needs all rows at once. A streamed result gets its borders from `alignedChunks`.
   if (hasBorders && isInMemory(batches)) {
     const table = { columns: columns.map(shown), rows: batches[0].map((row) => row.map(shown)) };
-    return await context.write(await drawTable(table, context.style));
+    return await context.write(drawTable(table, context.style));
   }
   const chunks = hasBorders || mode === "column"
     ? alignedChunks(rows, { hasBorders, hasHeaders: display.hasHeaders ?? true })
@@ -165,7 +166,8 @@ async function* plainChunks(
   display: Display,
 ): Chunks {
   const { mode, isExact, isListing, hasHeaders = mode === "csv" } = display;
-  const width = Math.max(...columns.map((name) => name.length));
+  const width = widestOf(columns);
+  const labels = columns.map((name) => paddingFor(name, width) + name);
   let hasEscaped = false;
   const format = (row: Row): string => {
     if (mode === "csv") {
@@ -173,7 +175,7 @@ async function* plainChunks(
       return row.map((cell) => cellToCsv(cell, isExact)).join(",");
     }
     if (mode !== "line") return row.map(cellToText).join(mode === "tabs" ? "\t" : "|");
-    const lines = row.map((cell, at) => `${columns[at]!.padStart(width)} = ${cellToText(cell)}\n`);
+    const lines = row.map((cell, at) => `${labels[at]} = ${cellToText(cell)}\n`);
     return lines.join("");
   };
   // The mode "line" prints the column's name beside each value, so it needs no header.
@@ -200,44 +202,22 @@ async function* alignedChunks(
   { columns, batches }: Rows,
   { hasBorders, hasHeaders }: { readonly hasBorders: boolean; readonly hasHeaders: boolean },
 ): Chunks {
-  const widthMax = isInMemory(batches) ? Infinity : STREAMED_WIDTH_MAX;
-  const widths = columns.map(() => 0);
+  const layout = new TableLayout(isInMemory(batches) ? Infinity : STREAMED_WIDTH_MAX);
   const format = (row: string[]): string =>
-    hasBorders ? borderedLine(row, widths) : borderlessLine(row, widths);
+    hasBorders ? layout.borderedLine(row) : layout.borderlessLine(row);
   const header = columns.map(shown);
   let count = 0;
   for await (const batch of batches) {
     const rows = batch.map((row) => row.map(shown));
-    for (const row of [header, ...rows]) {
-      row.forEach((cell, at) =>
-        widths[at] = Math.min(widthMax, Math.max(widths[at]!, cell.length))
-      );
-    }
+    layout.fit([header, ...rows]);
     const isFirstBatch = count === 0;
     if (isFirstBatch && hasBorders) {
-      yield horizontalRule("┌┬┐", widths) + format(header) + horizontalRule("├┼┤", widths);
+      yield layout.rule("top") + format(header) + layout.rule("middle");
     } else if (isFirstBatch && hasHeaders) {
       yield format(header);
     }
     count += rows.length;
     yield rows.map(format).join("");
   }
-  yield hasBorders ? horizontalRule("└┴┘", widths) : `(${counted(count, "row")})\n`;
-}
-
-function horizontalRule(corners: string, widths: readonly number[]): string {
-  const [left, middle, right] = corners;
-  const segments = widths.map((width) => "─".repeat(width + 2));
-  return `${left}${segments.join(middle)}${right}\n`;
-}
-
-function borderedLine(row: readonly string[], widths: readonly number[]): string {
-  const cells = row.map((cell, at) => cell.padEnd(widths[at]!));
-  return `│ ${cells.join(" │ ")} │\n`;
-}
-
-function borderlessLine(row: readonly string[], widths: readonly number[]): string {
-  const lastAt = row.length - 1;
-  const cells = row.map((cell, at) => at === lastAt ? cell : cell.padEnd(widths[at]!));
-  return `${cells.join("  ").trimEnd()}\n`;
+  yield hasBorders ? layout.rule("bottom") : `(${counted(count, "row")})\n`;
 }

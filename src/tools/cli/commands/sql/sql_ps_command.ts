@@ -10,7 +10,7 @@ import { requireMember } from "../../cluster/member_change.ts";
 import { callLeader } from "../../cluster/operator_call.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { alignColumns } from "../../format/style.ts";
+import { alignColumns } from "../../format/draw_table.ts";
 import { killRequest, listRequests } from "./cluster_requests.ts";
 
 export const sqlPs = declareCommand({

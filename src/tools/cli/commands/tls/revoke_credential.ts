@@ -19,7 +19,7 @@ import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import { fetchMembership } from "../../cluster/member_change.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { alignColumns } from "../../format/style.ts";
+import { alignColumns } from "../../format/draw_table.ts";
 import { clusterSelection } from "../../line/cluster_selection.ts";
 import {
   addToFiles,
