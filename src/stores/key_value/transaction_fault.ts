@@ -87,18 +87,23 @@ export function keysFault(keys: KvKeys): string | null {
 /** The keys that some steps put and the ranges that they delete, as byte strings. */
 class WriteSet {
   readonly puts = new Set<string>();
-  readonly deletes: { readonly key: string; readonly end: string }[] = [];
+  readonly deletes: DeletedRange[] = [];
 
-  deletesKey(name: string): boolean {
-    return this.deletes.some(({ key, end }) =>
-      name >= key && (end === "" ? name === key : end === "\0" || name < end)
-    );
+  writesKey(name: string): boolean {
+    return this.puts.has(name) || this.deletes.some((range) => containsKey(range, name));
+  }
+
+  /** Returns the first key that is put within one of `ranges`. */
+  findPutWithin(ranges: readonly DeletedRange[]): string | undefined {
+    if (ranges.length === 0) return undefined;
+    for (const name of this.puts) if (ranges.some((range) => containsKey(range, name))) return name;
+    return undefined;
   }
 
   /** Overlapping deletes do not count. */
   findConflictingKey(other: WriteSet): string | undefined {
-    return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
-      [...this.puts].find((key) => other.deletesKey(key));
+    return [...other.puts].find((name) => this.writesKey(name)) ??
+      this.findPutWithin(other.deletes);
   }
 
   add({ puts, deletes }: WriteSet): void {
@@ -107,24 +112,37 @@ class WriteSet {
   }
 }
 
+interface DeletedRange {
+  readonly key: string;
+  readonly end: string;
+}
+
+function containsKey({ key, end }: DeletedRange, name: string): boolean {
+  return name >= key && (end === "" ? name === key : end === "\0" || name < end);
+}
+
 /** Adds the writes of `steps` to `before`. Returns the first key that is written twice, or null. */
 function addWrites(steps: readonly KvOperation[], before: WriteSet): string | null {
   for (const step of steps) {
-    const writes = new WriteSet();
-    if (step.type === "put") writes.puts.add(toByteString(step.key));
-    if (step.type === "delete") {
-      const { key, end } = step.keys;
-      writes.deletes.push({ key: toByteString(key), end: toByteString(end) });
-    }
-    if (step.type === "transaction") {
+    if (step.type === "put") {
+      const name = toByteString(step.key);
+      if (before.writesKey(name)) return name;
+      before.puts.add(name);
+    } else if (step.type === "delete") {
+      const range = { key: toByteString(step.keys.key), end: toByteString(step.keys.end) };
+      const common = before.findPutWithin([range]);
+      if (common !== undefined) return common;
+      before.deletes.push(range);
+    } else if (step.type === "transaction") {
+      const writes = new WriteSet();
       const others = new WriteSet();
       const repeated = addWrites(step.then, writes) ?? addWrites(step.else, others);
       if (repeated !== null) return repeated;
       writes.add(others);
+      const common = before.findConflictingKey(writes);
+      if (common !== undefined) return common;
+      before.add(writes);
     }
-    const common = before.findConflictingKey(writes);
-    if (common !== undefined) return common;
-    before.add(writes);
   }
   return null;
 }
