@@ -163,14 +163,16 @@ export class KeyOrder {
 interface RunCursor {
   readonly run: KeyRun;
   position: number;
+  /** The first position that is not visited. It is below `position` in descending order. */
   readonly end: number;
 }
 
-/** Iterates over several runs in key order. It also returns removed entries. */
+/** Iterates over several runs in key order or its reverse. It also returns removed entries. */
 export class KeyCursor {
   readonly #pages: EntryPages;
   /** The unfinished runs, sorted by their next key. */
   readonly #cursors: RunCursor[] = [];
+  readonly #direction: 1 | -1;
 
   /** `until` is exclusive. Null means no upper bound. */
   constructor(
@@ -178,13 +180,17 @@ export class KeyCursor {
     runs: readonly KeyRun[],
     from: Uint8Array,
     until: Uint8Array | null = null,
+    isDescending = false,
   ) {
+    this.#direction = isDescending ? -1 : 1;
     this.#pages = pages;
     for (const run of runs) {
       const pos = lowerBound(pages, run, from);
       const end = until === null ? run.count : lowerBound(pages, run, until);
       if (pos >= end) continue;
-      this.#cursors.unshift({ run, position: pos, end });
+      this.#cursors.unshift(
+        isDescending ? { run, position: end - 1, end: pos - 1 } : { run, position: pos, end },
+      );
       this.#reorderFirstCursor();
     }
   }
@@ -194,13 +200,13 @@ export class KeyCursor {
     const first = this.#cursors[0];
     if (first === undefined) return NO_ENTRY;
     const id = first.run.ids[first.position]!;
-    first.position += 1;
-    if (first.position < first.end) this.#reorderFirstCursor();
+    first.position += this.#direction;
+    if (first.position !== first.end) this.#reorderFirstCursor();
     else this.#cursors.shift();
     return id;
   }
 
-  /** Yields all remaining entries in batches, not in key order. */
+  /** Yields all remaining entries in batches, not in key order. The cursor must be ascending. */
   *rest(): Generator<Uint32Array, void> {
     for (const { run, position, end } of this.#cursors) {
       for (let at = position; at < end; at += BATCH_SIZE) {
@@ -216,7 +222,8 @@ export class KeyCursor {
     let at = 1;
     for (; at < cursors.length; at += 1) {
       const other = cursors[at]!;
-      if (compareRunEntries(this.#pages, run, position, other.run, other.position) <= 0) break;
+      const order = compareRunEntries(this.#pages, run, position, other.run, other.position);
+      if (this.#direction * order <= 0) break;
       cursors[at - 1] = other;
     }
     cursors[at - 1] = moved;

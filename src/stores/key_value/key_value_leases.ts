@@ -100,8 +100,8 @@ export function createAttachment(
 }
 
 export class KeyValueLeases implements LeaseIds {
-  /** Ids only increase, so the map iterates in ascending order. */
-  readonly #leases = new Map<Index, OwnedLease>();
+  /** Sorted by id, so that a page of the lease list can start at any lease. */
+  readonly #leases = new BTree<Index, OwnedLease>(undefined, (a, b) => a - b);
   readonly #leaseIdByEtcdId = new Map<bigint, Index>();
   /** The etcd ids of recently removed leases, to which the history may still refer. */
   readonly #retiredEtcdIds = new Map<Index, bigint>();
@@ -174,9 +174,11 @@ export class KeyValueLeases implements LeaseIds {
     return lease === undefined || lease.deadlineMs <= this.#nowMs ? undefined : lease;
   }
 
-  /** Yields the unexpired leases in ascending order of id. */
-  *values(): Generator<KeyLease, void> {
-    for (const lease of this.#leases.values()) if (lease.deadlineMs > this.#nowMs) yield lease;
+  /** Yields the unexpired leases with an id above `afterId`, in ascending order of id. */
+  *values(afterId: Index = 0): Generator<KeyLease, void> {
+    for (const lease of this.#leases.values(afterId + 1)) {
+      if (lease.deadlineMs > this.#nowMs) yield lease;
+    }
   }
 
   ours(etcdId: bigint): Index | null {

@@ -36,6 +36,7 @@ import { quotaState } from "./key_value_quota.ts";
 import { queryRange, revisionRefusal } from "./key_value_range.ts";
 import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { queryTransaction } from "./key_value_transaction.ts";
+import { RangeCounts } from "./range_counts.ts";
 import { keysFault } from "./transaction_fault.ts";
 import { revisionAfterRollback } from "./undone_revisions.ts";
 
@@ -117,7 +118,9 @@ function queryHistory(
   if (fault !== null) return invalidResult(fault);
   return revisionRefusal(table, query.revision, lastIndex) ??
     rollbackRefusal(table, query.revision, lastIndex) ??
-    (query.type === "copy" ? queryCopy(table, query, nowMs) : queryRange(table, query));
+    (query.type === "copy"
+      ? queryCopy(table, query, nowMs)
+      : queryRange(table, query, { counter: RangeCounts.forTable(table) }));
 }
 
 function* queryCopy(
@@ -191,8 +194,7 @@ function queryLeases(
 ): KvResult {
   const found: KvLease[] = [];
   let more = false;
-  for (const lease of leases.values()) {
-    if (lease.id <= query.afterId) continue;
+  for (const lease of leases.values(query.afterId)) {
     more = found.length >= effectiveLimit(query);
     if (more) break;
     found.push(describeLease(lease, nowMs));

@@ -45,13 +45,15 @@ export function responseBytes(
   return key.length + value.length + ENTRY_BYTES;
 }
 
-interface RangeLimits {
+interface RangeOptions {
   /** A hard limit on the total size, which applies even to the first entry. */
   readonly bytesMax?: number;
   /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
   readonly entryBytes?: number;
   /** If true, the result is not limited to one page. `bytesMax` must then be set. */
   readonly isWhole?: boolean;
+  /** Counts the keys of a range that exceeds its limit. Default: the table. */
+  readonly counter?: Pick<KeyValueTable, "countIn">;
 }
 
 /** True if a result lacks entries that the range has requested. */
@@ -66,27 +68,28 @@ export function isCutShort({ limit }: KvRange, { entries, more }: KvRangeResult)
 export function* queryRange(
   table: KeyValueTable,
   range: KvRange,
-  { bytesMax = Infinity, entryBytes = ENTRY_BYTES, isWhole = false }: RangeLimits = {},
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES, isWhole = false, counter = table }:
+    RangeOptions = {},
 ): LongWork<KvRangeResult> {
   const { keys, revision, order, countOnly } = range;
   const withCount = countOnly || range.withCount;
   const pageItemsMax = isWhole ? Math.ceil(bytesMax / entryBytes) : LIST_ITEMS_MAX;
   const pageBytesMax = isWhole ? bytesMax : LIST_BYTES_MAX;
   const entriesMax = countOnly ? 0 : Math.min(range.limit || pageItemsMax, pageItemsMax);
-  const isByKey = order.by === "key" && !order.descending;
+  const isByKey = order.by === "key";
   const isFiltered = range.revisionMin + range.revisionMax + range.createRevisionMin +
       range.createRevisionMax > 0;
   const compare = comparatorForOrder(order);
   let found: KeyValueEntry[] = [];
   let matching = 0;
   let count = 0;
-  for (const id of table.walk(keys, revision)) {
+  for (const id of table.walk(keys, revision, isByKey && order.descending)) {
     yield;
     if (id === NO_ENTRY) continue;
     count += 1;
     if (isByKey && !isFiltered && found.length === entriesMax) {
       // The limit is reached, so the remaining keys only need to be counted.
-      if (withCount) count = yield* table.countIn(keys, revision);
+      if (withCount) count = yield* counter.countIn(keys, revision);
       matching = count;
       break;
     }

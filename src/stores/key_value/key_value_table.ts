@@ -326,13 +326,13 @@ export class KeyValueTable {
   }
 
   /**
-   * Yields the entries of a range in key order, as of a readable `revision` (0 means now). The
-   * table must not change until the iteration ends.
+   * Yields the entries of a range in key order or its reverse, as of a readable `revision` (0 means
+   * now). The table must not change until the iteration ends.
    *
    * Yields `NO_ENTRY` for each skipped entry, so that the caller can pause even within millions of
    * deleted keys.
    */
-  *walk(keys: KvKeys, revision: Index = 0): Generator<EntryId, void> {
+  *walk(keys: KvKeys, revision: Index = 0, isDescending = false): Generator<EntryId, void> {
     const pages = this.#pages;
     const { history } = this;
     const isNow = revision === 0 || revision >= history.lastRevision;
@@ -341,7 +341,8 @@ export class KeyValueTable {
       yield this.find(keys.key);
       return;
     }
-    const cursor = new KeyCursor(pages, this.#keyOrder.sortedRuns(), keys.key, endOfRange(keys));
+    const runs = this.#keyOrder.sortedRuns();
+    const cursor = new KeyCursor(pages, runs, keys.key, endOfRange(keys), isDescending);
     // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
     pages.hold();
     try {

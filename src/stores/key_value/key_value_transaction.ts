@@ -306,14 +306,16 @@ class TransactionExecution {
     const revision = this.#revision;
     const { key, lifetime } = put;
     const found = table.find(key);
-    const before = found === NO_ENTRY ? null : table.entryOf(found);
+    const created = found === NO_ENTRY;
+    const usesEntry = put.returnPrevious || put.keepValue || put.keepLease;
+    const before = usesEntry && !created ? table.entryOf(found) : null;
     const previous = put.returnPrevious && before !== null ? toCopiedKvEntry(before) : null;
     const value = put.keepValue ? before!.value.slice() : put.value;
     const attachment = put.keepLease
       ? before!.attachment
       : lifetimeAttachment(leases, key, lifetime);
     putKey(this.#data, key, { found, value, revision, attachment });
-    return { type: "put", revision, created: before === null, previous };
+    return { type: "put", revision, created, previous };
   }
 
   *#delete({ keys, returnPrevious }: KvDeleteOperation): LongWork<KvDeleteOperationResult> {
@@ -331,7 +333,10 @@ class TransactionExecution {
   }
 }
 
-/** True if the scan can stop after the last returned entry. */
+/**
+ * True if a range does not count against the limit of keys, because its scan stops after the last
+ * returned entry. A descending range counts, because logged commands must keep their results.
+ */
 function canStopEarly({ order, countOnly, withCount, ...range }: KvRange): boolean {
   const { revisionMin, revisionMax, createRevisionMin, createRevisionMax } = range;
   const isFiltered = revisionMin + revisionMax + createRevisionMin + createRevisionMax > 0;

@@ -31,13 +31,6 @@ import { etcdKeyValue, type FoundRange } from "./key_value_requests.ts";
 import { RangeLimiter } from "./range_limiter.ts";
 import { expectResult } from "../cluster/refusal.ts";
 
-/**
- * The largest limit for which a descending range is read page by page. The store scans all
- * preceding keys for each descending page, so a larger range is read once in ascending order and
- * then sorted.
- */
-const BACKWARDS_MAX = 10 * LIST_ITEMS_MAX;
-
 const NO_BYTES: KvEntry["value"] = new Uint8Array(0);
 
 /** The bytes of the range responses that are being assembled, per client and per node. */
@@ -81,8 +74,7 @@ async function readRest(
 ): Promise<FoundRange> {
   const { limit, order } = range;
   const revision = range.revision === 0 ? first.revision : range.revision;
-  const isBackwards = order.descending && (limit === 0 || limit > BACKWARDS_MAX);
-  const isSorted = order.by === "key" && !isBackwards;
+  const isSorted = order.by === "key";
   const what = { revision: first.revision, isSorted };
   const read = (wanted: KvRange, readAll: () => Promise<FoundRange>): Promise<FoundRange> =>
     mustNotYield ? readAll() : RangeLimiter.forNode(client.node).readShared(wanted, what, readAll);
@@ -96,8 +88,7 @@ async function readRest(
       return { ...first, entries: [], encoded: new EncodedItems(chunks), more };
     });
   }
-  // Sorting by another field needs all entries, and a large descending range is faster if it is
-  // read in ascending order.
+  // Sorting by another field needs all entries.
   const withValues = range.withValues || order.by === "value";
   const byKey = { by: "key", descending: false } as const;
   const all = { ...range, revision, limit: 0, withValues, order: byKey };
