@@ -108,7 +108,7 @@ export class ClusterClient implements EtcdClient {
 
   command(command: KvCommand, wait?: Abortable): Promise<ValidResult> {
     const bytes = encodeKvCommand(command);
-    return awaitResult((sink) => this.propose(bytes, sink), wait);
+    return awaitResult((sink) => this.propose(bytes, sink), { wait });
   }
 
   query(
@@ -121,8 +121,10 @@ export class ClusterClient implements EtcdClient {
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastRevision;
     const isLocal = isSerializable && (isSettled || !this.#isBehindClientWrite);
-    return awaitResult((sink) =>
-      this.#retryLoop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink)
+    // The store allocates a new buffer for each page of a range.
+    return awaitResult(
+      (sink) => this.#retryLoop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink),
+      { ownsBytes: query.type === "range" },
     );
   }
 
@@ -140,7 +142,11 @@ export class ClusterClient implements EtcdClient {
     );
   }
 
-  watch(watch: KvWatch, listener: WatchListener): OpenWatch {
+  watch(
+    watch: KvWatch,
+    listener: WatchListener,
+    { isCaughtUp = false }: { readonly isCaughtUp?: boolean } = {},
+  ): OpenWatch {
     const sink: WatchSink = {
       authorizer: this.#retryLoop.authorizer,
       clientName: this.#retryLoop.clientName,
@@ -158,7 +164,8 @@ export class ClusterClient implements EtcdClient {
     // A watch with a start revision gets the same events on every node, so it can start locally. A
     // watch that starts "now" needs a linearizable read to find the current revision. If there is
     // no leader, it starts locally instead of waiting, as in etcd.
-    const isKnown = watch.from > 0 || (this.node.leader === null && !this.#isBehindClientWrite);
+    const mayStartNow = (isCaughtUp || this.node.leader === null) && !this.#isBehindClientWrite;
+    const isKnown = watch.from > 0 || mayStartNow;
     this.#requests.watchTo(encodeKvWatch(watch), isKnown ? STALE : LINEARIZABLE, sink, 0);
     return {
       close: () => this.#requests.cancelWatch(sink, null),
@@ -186,15 +193,24 @@ export class ClusterClient implements EtcdClient {
   }
 }
 
+interface ResultOptions {
+  readonly wait?: Abortable | undefined;
+  /** True if the node does not reuse the bytes of the result, so that they need no copy. */
+  readonly ownsBytes?: boolean;
+}
+
 /** Returns a promise for the result of the request that `start` sends. */
-function awaitResult(start: (sink: ResultSink) => void, wait?: Abortable): Promise<ValidResult> {
+function awaitResult(
+  start: (sink: ResultSink) => void,
+  { wait, ownsBytes = false }: ResultOptions,
+): Promise<ValidResult> {
   return new Promise((resolve, reject) =>
     start({
       get isGone() {
         return wait?.aborted === true;
       },
       succeeded(bytes) {
-        const result = decodeKvResult(bytes.slice());
+        const result = decodeKvResult(ownsBytes ? bytes : bytes.slice());
         if (result.type === "invalid") reject(invalidError(result.message));
         else resolve(result);
       },

@@ -70,8 +70,15 @@ export interface EtcdClient {
   propose(command: Uint8Array, sink: ResultSink): void;
   /** Like `query`, but avoids creating a promise. */
   queryTo(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void;
-  /** Starts a watch on the local node. */
-  watch(watch: KvWatch, listener: WatchListener): OpenWatch;
+  /**
+   * Starts a watch on the local node. `isCaughtUp` declares that the node has caught up with the
+   * leader since the client requested the watch, so that no further confirmation is needed.
+   */
+  watch(
+    watch: KvWatch,
+    listener: WatchListener,
+    options?: { readonly isCaughtUp?: boolean },
+  ): OpenWatch;
   /** `revision` defaults to the revision of the last applied change. */
   responseHeader(revision?: number): ResponseHeader;
 }

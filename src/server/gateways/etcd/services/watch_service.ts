@@ -3,6 +3,8 @@
  *
  * - A client matches watch ids to its create requests by order. Requests are therefore queued while
  *   a watch is starting.
+ * - A watch without a start revision begins after a quorum has confirmed that the node is up to
+ *   date. One confirmation also covers all requests that were queued when it was requested.
  * - A watch has received all events up to the revision in a response header, and a client resumes
  *   after that revision. The exception is the "created" response, which may carry the revision of
  *   the store's last change.
@@ -40,6 +42,9 @@ import { WatchEvents } from "../watches/watch_events.ts";
 const NO_WATCH = -1n;
 
 const PROGRESS_RETRY_MS = 10;
+
+/** How many queued requests are handled before other events are processed. */
+const REQUESTS_PER_TURN = 512;
 
 /** Approximate overhead of a request or an event, excluding keys and values. */
 const MESSAGE_BYTES = 64;
@@ -94,6 +99,12 @@ class WatchStream implements RequestStream<WatchRequest> {
   #startingWatch: NumberedWatch | null = null;
   #queuedRequests: WatchRequest[] = [];
   #queuedRequestBytes = 0;
+  #isQueueScheduled = false;
+  /** Requests are numbered from 1, in the order of their arrival. */
+  #receivedCount = 0;
+  #handledCount = 0;
+  /** The node has caught up with the leader since the requests up to this number arrived. */
+  #confirmedCount = 0;
   #sentRevision: Index = 0;
   /** The last log index that the client knew to be applied when it requested progress. */
   #clientKnownIndex: Index = 0;
@@ -116,11 +127,11 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   message(request: WatchRequest): void {
+    this.#receivedCount += 1;
     if (this.#startingWatch === null && this.#queuedRequests.length === 0) {
       return this.#handle(request);
     }
-    const { key = NO_KEY, rangeEnd = NO_KEY } = request.createRequest ?? {};
-    this.#queuedRequestBytes += MESSAGE_BYTES + key.length + rangeEnd.length;
+    this.#queuedRequestBytes += requestBytes(request);
     this.#queuedRequests.push(request);
     if (this.#queuedRequestBytes > WATCH_REQUESTS_BYTES_MAX) {
       this.#end(etcdError("tooManyRequests"));
@@ -154,6 +165,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #handle({ createRequest, cancelRequest, progressRequest }: WatchRequest): void {
+    this.#handledCount += 1;
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
     else if (progressRequest !== undefined) {
@@ -183,6 +195,9 @@ class WatchStream implements RequestStream<WatchRequest> {
     const client = this.#client;
     const responses = this.#responses;
     const catchUpBudget = new CatchUpBudget(client.node);
+    const isCaughtUp = this.#handledCount <= this.#confirmedCount;
+    const needsConfirmation = wanted.from === 0 && !isCaughtUp;
+    const confirmedCount = needsConfirmation ? this.#receivedCount : this.#confirmedCount;
     const watch: ResumingWatch = new ResumingWatch(client, wanted, {
       get canAcceptMore() {
         return responses.canAcceptMore && claimPartialRevisionSlot(client, watch);
@@ -192,7 +207,10 @@ class WatchStream implements RequestStream<WatchRequest> {
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
       mayBatch: (bytes) => catchUpBudget.reserve(bytes),
-      begun: (revision) => this.#onWatchStarted(numbered, revision),
+      begun: (revision) => {
+        this.#confirmedCount = confirmedCount;
+        this.#onWatchStarted(numbered, revision);
+      },
       changed: (changes) => this.#sendChanges(numbered, changes),
       compacted: (keptFrom) => this.#onWatchCompacted(numbered, keptFrom),
       refused: (error) => this.#onWatchRejected(numbered, error),
@@ -204,7 +222,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       this.#idleWatches.add(numbered);
       this.#armNotifications();
     }
-    watch.begin();
+    watch.begin({ isCaughtUp });
   }
 
   #allocateWatchId(): bigint {
@@ -274,17 +292,25 @@ class WatchStream implements RequestStream<WatchRequest> {
   /** Queued requests are deferred until the response for the started watch has been sent. */
   #resumeQueuedRequests(): void {
     this.#startingWatch = null;
-    if (this.#queuedRequests.length > 0) {
-      this.#client.node.clock.defer(() => this.#handleQueuedRequests());
-    }
+    this.#scheduleQueuedRequests();
+  }
+
+  #scheduleQueuedRequests(): void {
+    const canProceed = this.#startingWatch === null && this.#queuedRequests.length > 0;
+    if (!canProceed || this.#isQueueScheduled) return;
+    this.#isQueueScheduled = true;
+    this.#client.node.clock.defer(() => this.#handleQueuedRequests());
   }
 
   #handleQueuedRequests(): void {
-    while (this.#startingWatch === null) {
+    for (let left = REQUESTS_PER_TURN; left > 0 && this.#startingWatch === null; left -= 1) {
       const request = this.#queuedRequests.shift();
-      if (request === undefined) return void (this.#queuedRequestBytes = 0);
+      if (request === undefined) break;
+      this.#queuedRequestBytes -= requestBytes(request);
       this.#handle(request);
     }
+    this.#isQueueScheduled = false;
+    this.#scheduleQueuedRequests();
   }
 
   #checkProgress(): void {
@@ -338,6 +364,12 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastRevision);
     this.#responses.send({ header, ...response }, events);
   }
+}
+
+/** Estimates the memory of a queued request. */
+function requestBytes({ createRequest }: WatchRequest): number {
+  const { key = NO_KEY, rangeEnd = NO_KEY } = createRequest ?? {};
+  return MESSAGE_BYTES + key.length + rangeEnd.length;
 }
 
 /** An empty store counts as revision 1. */

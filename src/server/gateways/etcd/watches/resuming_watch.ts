@@ -75,15 +75,15 @@ export class ResumingWatch implements WatchListener {
     return this.#listener.canAcceptMore;
   }
 
-  /** Opens the underlying watch, or resumes it after a failure. */
-  begin(): void {
+  /** Opens the underlying watch, or resumes it after a failure. See `EtcdClient.watch`. */
+  begin(options?: { readonly isCaughtUp: boolean }): void {
     this.#timer = null;
     this.#clearBuffer();
     this.#receivedRevision = this.#deliveredRevision ?? 0;
     const from = this.#deliveredRevision === null
       ? this.#watchRequest.from
       : this.#deliveredRevision + 1;
-    const open = this.#client.watch({ ...this.#watchRequest, from }, this);
+    const open = this.#client.watch({ ...this.#watchRequest, from }, this, options);
     // The watch may have ended synchronously during the call above.
     if (this.#isClosed) open.close();
     else this.#openWatch = open;

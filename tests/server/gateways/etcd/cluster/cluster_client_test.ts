@@ -155,20 +155,22 @@ describe("ClusterClient", () => {
   it("starts a watch with a linearizable read only if it has no start revision", async () => {
     const { client, node, requests, ask, run, answer } = clientWorld();
     const keys = { key: PUT.key, end: new Uint8Array(0) };
-    const begin = (from: number) => {
+    const begin = (from: number, options?: { isCaughtUp: boolean }) => {
       const wanted = { keys, from, withPrevious: false, withoutPuts: false, withoutDeletes: false };
-      client.watch(wanted, { canAcceptMore: true, notify: () => {}, failed: () => {} });
+      client.watch(wanted, { canAcceptMore: true, notify: () => {}, failed: () => {} }, options);
       return requests.watches.get(0)?.freshness.consistency;
     };
-    assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
+    assert.deepEqual([begin(0), begin(5)], ["linearizable", "stale"]);
+    assert.equal(begin(0, { isCaughtUp: true }), "stale");
     ask(client.command(PUT));
     await run(1);
     // The leader responds before this node has applied the write.
     answer();
+    assert.equal(begin(0, { isCaughtUp: true }), "linearizable");
     node.leader = null;
-    assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
+    assert.deepEqual([begin(0), begin(5)], ["linearizable", "stale"]);
     node.appliedIndex = 8;
-    assert.deepEqual([0, 5].map(begin), ["stale", "stale"]);
+    assert.deepEqual([begin(0), begin(5)], ["stale", "stale"]);
   });
 
   it("reports non-retryable errors immediately", async () => {

@@ -370,6 +370,30 @@ describe("Watch", () => {
     assert.match(`${world.responses.finished}`, /too many requests/);
   });
 
+  it("lets one quorum round confirm the watches that were queued before it, and no later ones", async () => {
+    const world = await worldWith(put("x"));
+    const { client } = world;
+    const watch = client.watch.bind(client);
+    const rounds: (() => void)[] = [];
+    client.watch = (wanted, listener, options?: { isCaughtUp?: boolean }) => {
+      if (options?.isCaughtUp) return watch(wanted, listener);
+      rounds.push(() => watch(wanted, listener));
+      return { close: () => {}, requestProgress: () => {} };
+    };
+    const finishRound = (): Promise<string[]> => {
+      assert.equal(rounds.length, 1);
+      rounds.pop()!();
+      return world.sent();
+    };
+    for (let i = 0; i < 600; i += 1) await world.create(A_TO_C);
+    await world.cancel(2n);
+    assert.deepEqual(await finishRound(), ["0 11 created"]);
+    await world.create(A_TO_C);
+    const created = Array.from({ length: 599 }, (_, at) => `${at + 1} 11 created`);
+    assert.deepEqual(await finishRound(), [...created, "2 11 canceled"]);
+    assert.deepEqual(await finishRound(), ["600 11 created"]);
+  });
+
   it("responds to a progress request after all watches have caught up", async () => {
     const world = await worldWith(put("x"));
     assert.deepEqual(await world.requestProgress(), ["-1 11"]);
