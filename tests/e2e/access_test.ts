@@ -1,5 +1,5 @@
 /** Access control by roles and rules, tested through the command line. */
-import { deepEqual, match } from "node:assert/strict";
+import { deepEqual, equal, match } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
@@ -50,9 +50,14 @@ describe("access", () => {
     match((await as("root", "access allow web read cfg/* -q")).stderr, /warning: .* literal/);
     assertExit(await as("root", "access forbid web cfg/*"), 0);
     assertExit(await as("web", "put web/1 two"), 0);
-    for (const line of ["get other", "ls", "export"]) assertExit(await as("web", line), 8);
+    for (const line of ["get other", "ls", "export", "export --prefix w"]) {
+      assertExit(await as("web", line), 8);
+    }
     for (const line of ["get web/1 --history", "ls web/ --one-level", "ls --match web/*"]) {
       match((await as("web", line)).stdout, /two|web\/1/, line);
+    }
+    for (const flags of ["", " --consistency stale"]) {
+      equal((await as("web", `export --prefix web/ --field value${flags}`)).stdout, "two\n");
     }
     for (const line of ["get other --history", "ls --one-level", "ls --match *1"]) {
       assertExit(await as("web", line), 8);

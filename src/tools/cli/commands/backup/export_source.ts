@@ -60,6 +60,8 @@ export interface SourceOptions extends SettingValues<typeof sourceSettings> {
   readonly opened?: Destination | undefined;
   /** If true, a file is read twice, so that nothing is exported from a corrupt one. */
   readonly verifiesFirst?: boolean;
+  /** The time to find a node. Default: the rest of the command's timeout. */
+  readonly findNodeMs?: number;
 }
 
 /** Reads the state in a snapshot. */
@@ -109,7 +111,9 @@ export function readExportSource<Result>(
     if (snapshot !== undefined) {
       return await readSnapshotFile(context, snapshot, (path) => readFile(runtime, path, snapshot));
     }
-    const download = await openDownload(context);
+    const download = await openDownload(context, {
+      timeoutMs: values.findNodeMs ?? context.remainingMs(),
+    });
     const close = () => download.close();
     const state = streamMachineState(download, progress);
     const result = await read(state, { progress, abort: close }).finally(close);

@@ -1,5 +1,5 @@
 /**
- * `raft export`: prints the keys or the typed state in a snapshot as JSON.
+ * `raft export`: prints the keys or the typed state as JSON.
  *
  * @module
  */
@@ -18,13 +18,15 @@ import {
 import { readTypedState, stateToJson } from "../../../../stores/typed/export_state.ts";
 import type { Container } from "../../../../stores/typed/state/values.ts";
 import { withArchivedKeys } from "./archived_keys.ts";
+import type { ExportPage } from "./export_pages.ts";
+import { exportPrefix } from "./export_prefix.ts";
 import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
-import { type CommandContext, declareCommand } from "../../command.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { planExport } from "../backup/plan_export.ts";
-import { readExportSource, sourceSettings } from "../backup/export_source.ts";
+import { readExportSource, type SourceOptions, sourceSettings } from "../backup/export_source.ts";
 import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
 import { skipPages } from "../../../../core/state_machine/sql_magic.ts";
@@ -100,6 +102,61 @@ async function printState(
   return true;
 }
 
+async function printSnapshot(
+  context: CommandContext,
+  values: SourceOptions,
+  { prefix, onOpened }: { readonly prefix: string | undefined; readonly onOpened?: () => void },
+): Promise<CommandResult> {
+  const { source, replay } = await planExport(context, { ...values, verifiesFirst: true })
+    .catch(explainOutage);
+  const read = (state: AsyncIterable<Uint8Array>): ReturnType<typeof readState> => {
+    onOpened?.();
+    const bytes = new ByteSource(state);
+    return readState(context, bytes, prefix).finally(() => bytes.close());
+  };
+  const exported = await readExportSource(context, source, async (state, controls) => {
+    const { abort, meta, progress } = controls;
+    if (abort !== undefined) return await interruptible(context, () => read(state), abort);
+    if (replay === null) return await read(state);
+    return await withArchivedKeys(context, {
+      machineKind: replay.machineKind,
+      state,
+      configuration: meta!.configuration,
+      entries: replay.entries(progress),
+    }, read);
+  });
+  const { result, from } = exported;
+  const index = replay?.lastIndex ?? exported.index;
+  const isTyped = "root" in result;
+  const document = isTyped ? { index } : { ...result, index };
+  const isComplete = isTyped ? await printState(context, result.root, index) : result.keys !== null;
+  if (!isComplete) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
+  const what = isTyped ? "the state" : counted(result.keys!, "key");
+  context.info(`exported ${what} as of index ${index}, from ${from}`);
+  return { document, isPrinted: true };
+}
+
+async function printPages(
+  context: CommandContext,
+  pages: Iterable<ExportPage> | AsyncIterable<ExportPage>,
+): Promise<CommandResult> {
+  let revision = 0;
+  let servedBy = 0;
+  async function* batches(): AsyncGenerator<readonly ExportedItem[], void> {
+    for await (const page of pages) {
+      ({ revision, servedBy } = page);
+      yield page.items;
+    }
+  }
+  const keys = await printExportedKeys(context, batches(), toBytes(""));
+  const document = { keys, revision };
+  if (keys === null) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
+  context.info(
+    `exported ${counted(keys, "key")} as of revision ${revision}, from node ${servedBy}`,
+  );
+  return { document, isPrinted: true };
+}
+
 export const exportKeys = declareCommand({
   name: "export",
   summary: "Print all keys, or the typed state, as JSON",
@@ -113,14 +170,15 @@ export const exportKeys = declareCommand({
     '{"$map":[[KEY,VALUE]]}, a Set is {"$set":[VALUE]}, a Date is {"$date":TEXT} and a bigint is ' +
     '{"$bigint":TEXT}. An object that is stored in several places, or is nested 64 levels deep, ' +
     'is {"$ref":N}, where N is its position in shared.\n\n' +
-    "The export is consistent even during writes. It is read from a snapshot that the leader " +
-    "takes, and contains every write acknowledged before the command started. With " +
+    "The export is consistent even during writes. It contains every write acknowledged before " +
+    "the command started, and is read from a snapshot that the leader takes. With --prefix, the " +
+    "command reads only those keys if it can, and needs only the permission to read them. With " +
     "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
     "With --from, the command reads a backup and needs no running cluster. It applies the " +
     "archived changes of keys up to their end or to --at, which needs memory for all keys, and " +
     "space in TMPDIR for a SQL database. With --file and no --at, it reads exactly that " +
     "backup.\n\n" +
-    "--timeout limits only the time to find a node.",
+    "--timeout limits the time to find a node and to read one page, not the whole export.",
   examples: {
     "raft export > all.jsonl": "export all keys",
     "raft export --prefix users/ --field key": "print only the keys",
@@ -137,33 +195,14 @@ export const exportKeys = declareCommand({
     if (values.snapshot !== undefined && values.from !== undefined) {
       throw new UsageError("Cannot use --snapshot together with --from");
     }
-    const { source, replay } = await planExport(context, { ...values, verifiesFirst: true })
-      .catch(explainOutage);
-    const read = (state: AsyncIterable<Uint8Array>): ReturnType<typeof readState> => {
-      const bytes = new ByteSource(state);
-      return readState(context, bytes, prefix).finally(() => bytes.close());
-    };
-    const exported = await readExportSource(context, source, async (state, controls) => {
-      const { abort, meta, progress } = controls;
-      if (abort !== undefined) return await interruptible(context, () => read(state), abort);
-      if (replay === null) return await read(state);
-      return await withArchivedKeys(context, {
-        machineKind: replay.machineKind,
-        state,
-        configuration: meta!.configuration,
-        entries: replay.entries(progress),
-      }, read);
+    const isFromCluster = [values.snapshot, values.from, values.file, values.at]
+      .every((value) => value === undefined);
+    if (!isFromCluster || !prefix) return await printSnapshot(context, values, { prefix });
+    // The pages may have used up the timeout.
+    const fallback = { ...values, findNodeMs: context.globals.timeoutMs };
+    return await exportPrefix(context, toBytes(prefix), {
+      printPages: (pages) => printPages(context, pages),
+      printSnapshot: (onOpened) => printSnapshot(context, fallback, { prefix, onOpened }),
     });
-    const { result, from } = exported;
-    const index = replay?.lastIndex ?? exported.index;
-    const isTyped = "root" in result;
-    const document = isTyped ? { index } : { ...result, index };
-    const isComplete = isTyped
-      ? await printState(context, result.root, index)
-      : result.keys !== null;
-    if (!isComplete) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
-    const what = isTyped ? "the state" : counted(result.keys!, "key");
-    context.info(`exported ${what} as of index ${index}, from ${from}`);
-    return { document, isPrinted: true };
   },
 });

@@ -17,7 +17,7 @@ import type { ProgressCallback } from "../../output/progress_bar.ts";
  */
 export async function openDownload(
   context: CommandContext,
-  options?: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  options?: { readonly timeoutMs: number; readonly signal?: AbortSignal },
 ): Promise<SnapshotDownload> {
   const cluster = await context.cluster();
   const { level: consistency } = context.globals.consistency;
