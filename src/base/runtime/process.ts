@@ -292,6 +292,8 @@ export interface HostProcess {
   readonly isAtTerminal: boolean;
   /** Unless `isAtTerminal` is true, the command runs in its own session. */
   startGroup(options: GroupOptions): ProcessGroup;
+  /** Loads the code that `startGroup` needs, so that a later call does not wait for it. */
+  prepareGroups(): void;
   killGroup(id: string): void;
   /**
    * Starts a second instance of this executable. It shares the standard streams, and keeps running

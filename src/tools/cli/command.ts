@@ -12,7 +12,7 @@ import {
   type SettingValues,
 } from "../../core/config/settings.ts";
 import type { HostProcess } from "../../base/runtime/process.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { DialingRuntime, Runtime } from "../../base/runtime/runtime.ts";
 import type { Cluster, ConnectionSettings } from "./cluster_client.ts";
 import type { ConfigurationFile, ResolvedField } from "./settings/resolve_settings.ts";
 import type { ItemPrinter } from "./format/item_printer.ts";
@@ -123,6 +123,8 @@ export interface CommandContext {
    */
   readonly signal: AbortSignal;
   runtime(): Promise<Runtime>;
+  /** Only the clock and the network, which load faster. */
+  dialingRuntime(): Promise<DialingRuntime>;
   /** For commands that open their own connections. */
   readonly connection: ConnectionSettings;
   /** The client is opened on first use and closed after the command finishes. */

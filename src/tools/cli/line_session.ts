@@ -480,6 +480,7 @@ export class LineSession {
         ];
       },
       runtime: () => this.#detectRuntime(),
+      dialingRuntime: () => this.#detectDialingRuntime(),
       get connection() {
         return connection();
       },

@@ -4,10 +4,8 @@
  * @module
  */
 import type { HostProcess } from "../../base/runtime/process.ts";
-import { catalogue } from "./catalogue.ts";
 import { DEV_NODE_FLAG, SUPERVISOR_FLAG } from "./child/supervisor_messages.ts";
 import type { ProgramVersion } from "./command.ts";
-import { LineSession } from "./line_session.ts";
 
 /**
  * Runs the command line and sets the exit code. Does not force the process to exit, so that a slow
@@ -22,17 +20,7 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     const { runDevNode } = await import("./commands/dev/dev_node.ts");
     return await runDevNode({ host, program });
   }
-  const session = new LineSession({
-    host,
-    catalogue,
-    program,
-    detectRuntime: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
-    detectDialingRuntime: async () =>
-      (await import("../../base/runtime/detect.ts")).detectCliRuntime(),
-    connect: async (options) => (await import("./cluster_client.ts")).connectCluster(options),
-    checkClientDates: async (runtime, files) =>
-      (await import("./certificate_dates.ts")).checkClientDates(runtime, files),
-  });
-  const { exit } = await session.run(host.arguments, { print: true });
-  host.setExitCode(exit);
+  // Import this late, because a supervisor needs none of it.
+  const { runCommandLine } = await import("./run_command_line.ts");
+  await runCommandLine(host, program);
 }

@@ -220,6 +220,8 @@ export class FakeHost implements HostProcess {
     throw new Error("Nothing is started in a unit test");
   }
 
+  prepareGroups(): void {}
+
   killGroup(_id: string): void {}
 
   startHelper(): HelperProcess {

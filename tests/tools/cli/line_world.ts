@@ -88,6 +88,7 @@ class VirtualHost extends FakeHost {
   readonly endedAtOnce: Promise<number>;
   readonly #world: LineWorld;
   readonly #runtime: SimulatedRuntime;
+  #helperCount = 0;
   #end: (code: number) => void = () => {};
 
   constructor(world: LineWorld, { name, runtime }: SimulatedMachine) {
@@ -127,7 +128,8 @@ class VirtualHost extends FakeHost {
   }
 
   override startHelper(): HelperProcess {
-    const machine = this.#world.world.addMachine(`${this.hostname} partner`);
+    this.#helperCount += 1;
+    const machine = this.#world.world.addMachine(`${this.hostname} ${this.#helperCount} partner`);
     const { process, clock } = machine.boot();
     const host = new VirtualHost(this.#world, machine);
     const pair = new LinePair(this.#runtime.process, process);

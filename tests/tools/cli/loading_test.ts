@@ -14,7 +14,12 @@ const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 
 /** Every command loads `always`. Commands that connect to a cluster load `connected`. */
 const program = ["src/tools/cli/main.ts", "src/base/runtime/shared/system_process.ts"];
-const always = ["cli.ts", ...program, "src/base/runtime/detect.ts"];
+const always = [
+  "cli.ts",
+  ...program,
+  "src/tools/cli/run_command_line.ts",
+  "src/base/runtime/detect.ts",
+];
 const connected = [...always, "src/tools/cli/cluster_client.ts"];
 
 /** Modules that only nodes need. Commands that run a node or work on files may load them. */
@@ -112,6 +117,11 @@ describe("the modules that a command loads", () => {
   it("do not include the settings of a node for raft get", () => {
     const paths = closureOf([...connected, pathOf("keys_command.ts")]);
     assert.deepEqual(matching(paths, /\/start_settings\.ts$/), []);
+  });
+
+  it("include no parser, settings or client for the supervisor of a command", () => {
+    const paths = closureOf(["cli.ts", ...program, "src/tools/cli/child/supervisor.ts"]);
+    assert.deepEqual(matching(paths, /^commander|^zod|^src\/client\//), []);
   });
 
   it("are minimal for raft version", () => {

@@ -34,7 +34,12 @@ import type {
 import { processUsage } from "./process/process_usage.ts";
 import { isCompiledBinary } from "./process/engine_settings.ts";
 import { exactArguments, exactEnvironment } from "./process/exact_arguments.ts";
-import { isAtTerminal, signalGroup, startSystemGroup } from "./process/system_group.ts";
+import {
+  isAtTerminal,
+  prepareSystemGroups,
+  signalGroup,
+  startSystemGroup,
+} from "./process/system_group.ts";
 import { openParentPipe, startSystemHelper } from "./process/helper_process.ts";
 import { type Inheritance, takeInheritance } from "./process/inheritance.ts";
 import { fileError } from "./system_error.ts";
@@ -138,6 +143,10 @@ export class SystemProcess implements HostProcess {
 
   startGroup(options: GroupOptions): ProcessGroup {
     return startSystemGroup(options, this.#inheritance);
+  }
+
+  prepareGroups(): void {
+    prepareSystemGroups();
   }
 
   killGroup(id: string): void {

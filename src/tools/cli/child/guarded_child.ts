@@ -14,6 +14,7 @@
 import type { HostProcess, SignalName } from "../../../base/runtime/process.ts";
 import { signalExitCode } from "../terminal.ts";
 import { EXIT_SIGNALS, forwardSignals } from "./child.ts";
+import type { StandbySupervisor } from "./standby_supervisor.ts";
 import { readMessages, sendMessage, SUPERVISOR_FLAG } from "./supervisor_messages.ts";
 
 /** The longest lease time that {@linkcode GuardedChild.stop} reports to the supervisor. */
@@ -29,6 +30,7 @@ export interface GuardedChildOptions {
   readonly command: readonly string[];
   /** Variables to add to the inherited environment. */
   readonly environment: Readonly<Record<string, string>>;
+  readonly standby?: StandbySupervisor | undefined;
   readonly lease: LeaseTime;
   /** The name of the resource that the lease protects, for messages, such as `lock "backup"`. */
   readonly resourceLabel: string;
@@ -60,7 +62,7 @@ export interface GuardedChild {
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
   const { command, environment, lease, resourceLabel: what, onUnstoppable, onDescendantsLeft } =
     options;
-  const supervisor = host.startHelper([SUPERVISOR_FLAG]);
+  const supervisor = options.standby?.take() ?? host.startHelper([SUPERVISOR_FLAG]);
   const { pipe } = supervisor;
   const reportRenewal = (lease: LeaseTime): void => {
     // Read the clock before `remainingMs`. A pause between the two reads then makes the deadline
@@ -84,6 +86,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
   const run = async (): Promise<number | null> => {
     let group = "";
     let code: number | null = null;
+    let isFinished = false;
     for await (const message of readMessages(pipe)) {
       if (message.type === "ready") {
         if (stoppedBy !== null) break;
@@ -96,13 +99,17 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
       if (message.type === "cutShort") wasStoppedOnExpiry = true;
       if (message.type === "outOfReach") onUnstoppable(message.who);
       if (message.type === "leftovers") onDescendantsLeft();
+      isFinished = message.type === "finished";
+      if (isFinished) break;
     }
     pipe.close();
-    await supervisor.ended;
+    if (!isFinished) {
+      await supervisor.ended;
+      // The command or its descendants may be running unsupervised.
+      host.killGroup(group);
+    }
     releases.forEach((release) => release());
-    if (code !== null) return code;
-    // The supervisor reported no exit code, so the command may be running unsupervised.
-    host.killGroup(group);
+    if (isFinished) return code;
     return stoppedBy === null ? null : signalExitCode(stoppedBy);
   };
   return {

@@ -24,7 +24,7 @@ export interface HeldResource {
 }
 
 /** The external command given after `--`. */
-export type Program = Pick<GuardedChildOptions, "command" | "environment">;
+export type Program = Pick<GuardedChildOptions, "command" | "environment" | "standby">;
 
 /** False if the cluster is only unreachable and has not confirmed that the lease is gone. */
 function isLeaseGone({ lost }: KeptLease): boolean {
@@ -68,6 +68,7 @@ export async function runWithLease(
   const child = startGuardedChild(host, {
     command: program.command,
     environment: { ...inheritedVariables(context), ...program.environment },
+    standby: program.standby,
     lease,
     resourceLabel,
     onUnstoppable: (who) =>

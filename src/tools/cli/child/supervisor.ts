@@ -81,6 +81,7 @@ class Supervisor {
 
   /** Processes messages from the main CLI process, and stops the child if that process exits. */
   async run(): Promise<void> {
+    this.#host.prepareGroups();
     sendMessage(this.#pipe, { type: "ready" });
     for await (const message of readMessages(this.#pipe)) {
       if (message.type === "lease") this.#onLeaseRenewed(message);
@@ -184,7 +185,10 @@ class Supervisor {
     this.#scanProcesses();
 
     if (this.#childExitedAtMs !== null) {
-      if (this.#child?.isAlive() !== true) return this.#host.exitNow(0);
+      if (this.#child?.isAlive() !== true) {
+        sendMessage(this.#pipe, { type: "finished" });
+        return this.#host.exitNow(0);
+      }
       const sinceMs = this.#host.nowMs() - this.#childExitedAtMs;
       if (sinceMs >= LEFTOVERS_MS && !this.#hasReportedDescendants) {
         this.#hasReportedDescendants = true;

@@ -45,7 +45,9 @@ export type PipeMessage =
   | { readonly type: "outOfReach"; readonly who: string }
   | { readonly type: "ended"; readonly code: number }
   /** The command has exited, but some of its descendants are still running. */
-  | { readonly type: "leftovers" };
+  | { readonly type: "leftovers" }
+  /** The command and all its descendants have exited, so the lease is no longer needed. */
+  | { readonly type: "finished" };
 
 export function sendMessage(pipe: HelperPipe, message: PipeMessage): void {
   pipe.write(`${JSON.stringify(message)}\n`);

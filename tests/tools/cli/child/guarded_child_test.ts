@@ -32,6 +32,17 @@ describe("a guarded command", () => {
     assert.equal(run("$LOCK -- sh -c 'kill -HUP $MAIN_PID; exec sleep 20'")[0], 129);
   });
 
+  it(
+    "leaves no descendant running if its supervisor is killed",
+    { skip: needsLinux("bash") },
+    () => {
+      // The descendant waits until the supervisor has reaped the command.
+      const descendant =
+        "while kill -0 $$; do sleep 0.05; done; kill -KILL $PPID; sleep 5; echo alive";
+      assert.deepEqual(run(`$LOCK -- sh -c '(${descendant}) 2>&- &'`), [125, ""]);
+    },
+  );
+
   // On the other runtimes, only the named descriptors are passed on.
   if (isBun) {
     it("inherits every descriptor, and no other", { skip: needsLinux("bash") }, () => {

@@ -18,6 +18,7 @@ import { isAtTerminal } from "./system_group.ts";
 import { environmentWithUptime } from "./uptime_clock.ts";
 
 const FIRST_EXTRA_DESCRIPTOR = 3;
+const READ_BYTES = 16_384;
 
 /** Returns the descriptors of the pipes in the helper: the first two that it does not inherit. */
 function pipeDescriptors({ descriptors }: Inheritance): { fromHelper: number; toHelper: number } {
@@ -81,9 +82,28 @@ export function openParentPipe(inheritance: Inheritance): HelperPipe {
         // The parent process has exited.
       }
     },
-    chunks: () => readChunks(fs.createReadStream("", { fd: toHelper, autoClose: false })),
+    chunks: () => readChunks(readDescriptor(toHelper)),
     close: () => [fromHelper, toHelper].forEach((file) => fs.closeSync(file)),
   };
+}
+
+/** Uses no stream, because loading node:stream would take a fifth of a supervisor's startup. */
+async function* readDescriptor(descriptor: number): AsyncGenerator<Uint8Array, void> {
+  const buffer = new Uint8Array(READ_BYTES);
+  for (;;) {
+    const length = await new Promise<number>((resolve, reject) => {
+      fs.read(
+        descriptor,
+        buffer,
+        0,
+        READ_BYTES,
+        null,
+        (error, length) => error ? reject(error) : resolve(length),
+      );
+    });
+    if (length === 0) return;
+    yield buffer.slice(0, length);
+  }
 }
 
 async function* readChunks(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {

@@ -20,6 +20,7 @@ import { childProcess, fs, os } from "../../lazy_builtins.ts";
 import { isWindows } from "../../platform.ts";
 import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../../process.ts";
 import { fileError, systemErrorCode } from "../system_error.ts";
+import { type ForeignFunction, loadBunFunction } from "./bun_system_calls.ts";
 import { extraStdio, type Inheritance, withInheritedHangup } from "./inheritance.ts";
 import { rejectBatchFile, windowsGroup, withBatchFileAdvice } from "./windows_group.ts";
 
@@ -52,7 +53,9 @@ function findGroupProcesses(id: string): GroupProcess[] | null {
   if (own === null) return null;
   const isMark = id.startsWith(MARK);
   const session = isMark ? own.session : Number(id);
-  const members = readProcesses().filter((found) => found.session === session);
+  // /proc can belong to another pid namespace, whose numbers mean nothing to `getsid`.
+  const candidates = processIds().filter((pid) => own.pid !== process.pid || mayBeIn(session, pid));
+  const members = readProcesses(candidates).filter((found) => found.session === session);
   if (!isMark) return members;
   const marker = parseInt(id.slice(MARK.length + 1));
   const marked = members.filter(({ pid, parent }) =>
@@ -61,10 +64,32 @@ function findGroupProcesses(id: string): GroupProcess[] | null {
   return withDescendants(marked, members);
 }
 
-function readProcesses(): GroupProcess[] {
-  return fs.readdirSync("/proc")
-    .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
-    .filter(({ isLive }) => isLive);
+/** `pid_t getsid(pid_t pid)`. Undefined before the first use, and null if it is unavailable. */
+let getsid: ForeignFunction | null | undefined;
+
+function loadGetsid(): ForeignFunction | null {
+  if (getsid === undefined) getsid = loadBunFunction("getsid", ["int"]);
+  return getsid;
+}
+
+/** False if the process is known to be in another session. This is far cheaper than /proc. */
+function mayBeIn(session: number, pid: number): boolean {
+  const found = loadGetsid()?.(pid) ?? -1;
+  return found === session || found === -1;
+}
+
+export function prepareSystemGroups(): void {
+  // Reading a property loads the module.
+  void childProcess.spawn;
+  if (process.platform === "linux") loadGetsid();
+}
+
+function processIds(): number[] {
+  return fs.readdirSync("/proc").map(Number).filter(Number.isInteger);
+}
+
+function readProcesses(pids: readonly number[]): GroupProcess[] {
+  return pids.flatMap((pid) => readProcess(String(pid)) ?? []).filter(({ isLive }) => isLive);
 }
 
 function withDescendants(
@@ -187,7 +212,7 @@ export function startSystemGroup(options: GroupOptions, inheritance: Inheritance
         child.signalCode === null;
       const members = id === "" ? null : findGroupProcesses(id);
       // On a terminal, `sudo` runs its command in a new session, so search all sessions.
-      const others = members === null ? [] : withDescendants(members, readProcesses());
+      const others = members === null ? [] : withDescendants(members, readProcesses(processIds()));
       // Some systems hide the processes of other users.
       const isHidden = isLive && !others.some(({ pid }) => pid === child.pid);
       return [...(isHidden ? [{ pid: child.pid!, name: command[0]! }] : []), ...others]

@@ -21,6 +21,7 @@ import { AbortedError, NoQuorumError } from "../../../../base/errors.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { printable, valueFields } from "../../bytes_text.ts";
 import { type HeldResource, holdLease, runWithLease } from "../../child/run_with_lease.ts";
+import { StandbySupervisor } from "../../child/standby_supervisor.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
@@ -150,7 +151,7 @@ async function acquire(
   request: LockRequest,
 ): Promise<HeldLock | null> {
   const { name, resourceLabel, ttlMs, limit = 1, value, waitMs } = request;
-  const runtime = await context.runtime();
+  const runtime = await context.dialingRuntime();
   const stop = new AbortController();
   const isLimited = waitMs > 0 && waitMs < Infinity;
   const work = async (): Promise<HeldLock | null> => {
@@ -209,6 +210,20 @@ export async function holdLock(
   context: CommandContext,
   request: LockRequest,
 ): Promise<CommandResult> {
+  const runsProgram = request.command !== undefined && !context.isInShell;
+  const standby = runsProgram ? new StandbySupervisor(context.host) : undefined;
+  try {
+    return await acquireAndHold(context, request, standby);
+  } finally {
+    standby?.discard();
+  }
+}
+
+async function acquireAndHold(
+  context: CommandContext,
+  request: LockRequest,
+  standby: StandbySupervisor | undefined,
+): Promise<CommandResult> {
   const { name, resourceLabel, command, envPrefix } = request;
   const { keyValue } = await context.cluster();
   const lock = await acquire(context, keyValue, request);
@@ -218,7 +233,7 @@ export async function holdLock(
   try {
     if (command !== undefined) {
       const environment = lockVariables(lock, envPrefix);
-      return await runWithLease(context, held, { command, environment });
+      return await runWithLease(context, held, { command, environment, standby });
     }
     const document = { name, token, leaseId: lease.id, key, ttlMs: lease.ttlMs };
     const printer = context.itemPrinter();

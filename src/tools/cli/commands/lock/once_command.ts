@@ -26,6 +26,7 @@ import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { EXIT_SIGNALS } from "../../child/child.ts";
 import { runWithLease } from "../../child/run_with_lease.ts";
+import { StandbySupervisor } from "../../child/standby_supervisor.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { commandHint } from "../../line/suggested_command.ts";
@@ -116,8 +117,9 @@ function jobOutcomeResult(
 async function runJob(context: CommandContext, request: RunRequest): Promise<CommandResult> {
   const { host } = context;
   const { name, command, withinMs, ttlMs, retries, waitMs } = request;
-  const runtime = await context.runtime();
+  const runtime = await context.dialingRuntime();
   const { keyValue } = await context.cluster();
+  const standby = new StandbySupervisor(host);
   const stop = new AbortController();
   const timer = waitMs === undefined ? null : runtime.clock.setTimer(() => stop.abort(), waitMs);
   const timers: TimerHandle[] = timer === null ? [] : [timer];
@@ -148,7 +150,7 @@ async function runJob(context: CommandContext, request: RunRequest): Promise<Com
     const environment = { ...lockVariables(lock, "RAFT_LOCK"), RAFT_ONCE_ATTEMPT: String(attempt) };
     const held = { resourceLabel: `lock "${name}"`, lease: lock.lease };
     isRunning = true;
-    const { exit = 0 } = await runWithLease(context, held, { command, environment })
+    const { exit = 0 } = await runWithLease(context, held, { command, environment, standby })
       .catch((error) => {
         stop.abort();
         throw error;
@@ -180,6 +182,7 @@ async function runJob(context: CommandContext, request: RunRequest): Promise<Com
       isRetryable: true,
     });
   } finally {
+    standby.discard();
     timers.forEach((one) => runtime.clock.clearTimer(one));
     releases.forEach((release) => release());
   }

@@ -147,6 +147,19 @@ describe("raft lock -- CMD", () => {
     assert.equal((await world.outcome(next)).exit, 0);
   });
 
+  it("starts the supervisor while it waits, and replaces one that is killed meanwhile", async () => {
+    const { world, holder, next, work } = await startHolder(5);
+    const supervisors = () => world.world.machines.filter(({ name }) => name.endsWith("partner"));
+    assert.deepEqual([supervisors().length, world.programs.length], [2, 1]);
+    supervisors()[1]!.crash("kill");
+    await world.pass(100);
+    work.end(0);
+    await world.outcome(holder);
+    await world.until(() => world.programs.length === 2, { what: "the next one at work" });
+    world.programs[1]!.end(7);
+    assert.equal((await world.outcome(next)).exit, 7);
+  });
+
   it("does not stop CMD if the helper process that guards it is paused for longer than the TTL while the lock is still held", async () => {
     const { world, holder, work } = await startHolder(4);
     const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
