@@ -16,7 +16,7 @@ import {
   storedSqlBit,
 } from "./baton.ts";
 import { isEndedOnPurpose } from "./ended_transaction.ts";
-import { forEachStatement, type Json, parsePipeline } from "./pipeline.ts";
+import { forEachStatement, hasArguments, type Json, parsePipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
 import {
   classifyHead,
@@ -174,7 +174,7 @@ function findLoneBegin(requests: readonly Json[]): number {
   if (others.length > 0 || localResponse(request, true) === null) return -1;
   let isValid: boolean | undefined;
   forEachStatement([request], (sql, _, source) => {
-    isValid ??= isValidBegin(sql) && !source?.args?.length && !source?.named_args?.length;
+    isValid ??= isValidBegin(sql) && !hasArguments(source);
   });
   return isValid ? requests.indexOf(request) : -1;
 }

@@ -112,8 +112,12 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
 }
 
 function stepMightNotRun(step: Json): boolean {
-  const { sql, args, named_args: namedArgs } = step?.stmt ?? {};
-  return Boolean(step?.condition || !sql || args?.length || namedArgs?.length);
+  return Boolean(step?.condition || !step?.stmt?.sql || hasArguments(step.stmt));
+}
+
+export function hasArguments(statement: Json): boolean {
+  const { args, named_args: namedArgs, plain_args: plainArgs } = statement ?? {};
+  return Boolean(args?.length || namedArgs?.length || plainArgs?.length);
 }
 
 /** Classifies the start of the pipeline's first statement. */

@@ -28,10 +28,19 @@ export type Condition =
   | { readonly type: "and" | "or"; readonly conds: readonly Condition[] }
   | { readonly type: "is_autocommit" };
 
+export interface Batch {
+  readonly steps: readonly Step[];
+  /**
+   * An extension of Hrana: if true, a slow or large batch ends early. Null if the client has not
+   * sent the field.
+   */
+  readonly mayPause: boolean | null;
+}
+
 export type StreamRequest =
   | { readonly type: "close" | "get_autocommit" }
   | { readonly type: "execute"; readonly step: Step }
-  | { readonly type: "batch"; readonly steps: readonly Step[] }
+  | { readonly type: "batch" } & Batch
   | { readonly type: "sequence" | "describe"; readonly source: SqlSource }
   | { readonly type: "store_sql"; readonly id: number; readonly sql: string }
   | { readonly type: "close_sql"; readonly id: number };
@@ -81,8 +90,11 @@ function parseStreamRequest(json: unknown): StreamRequest {
     case "execute":
       return { type, step: parseStep(fields.stmt, null) };
     case "batch": {
-      const { steps } = expectObject(fields.batch, '"batch"');
-      return { type, steps: expectArray(steps, "steps").map(parseBatchStep) };
+      const { steps, may_pause: mayPause = null } = expectObject(fields.batch, '"batch"');
+      if (mayPause !== null && typeof mayPause !== "boolean") {
+        throwInvalidField('"may_pause"', "a boolean");
+      }
+      return { type, steps: expectArray(steps, "steps").map(parseBatchStep), mayPause };
     }
     case "sequence":
     case "describe":
@@ -116,7 +128,9 @@ function parseStep(json: unknown, condition: Condition | null): Step {
   const fields = expectObject(json, '"stmt"');
   const wantsRows = fields.want_rows ?? true;
   if (typeof wantsRows !== "boolean") throwInvalidField('"want_rows"', "a boolean");
-  const args = expectArray(fields.args ?? [], "args").map(parseSqlValue);
+  const args = fields.plain_args === undefined
+    ? expectArray(fields.args ?? [], "args").map(parseSqlValue)
+    : expectArray(fields.plain_args, "plain_args").map(parsePlainValue);
   const namedArgs = expectArray(fields.named_args ?? [], "named_args").map((arg) => {
     const { name, value } = expectObject(arg, "A named argument");
     return [expectString(name, "name"), parseSqlValue(value)] as const;
@@ -146,6 +160,12 @@ function parseCondition(
   return step >= 0 && step < index
     ? { type, step }
     : throwInvalidField('"step"', "the index of an earlier step");
+}
+
+/** An extension of Hrana for many arguments: text, floats and null need no object. */
+function parsePlainValue(json: unknown): SqlValue {
+  const isPlain = typeof json === "string" || typeof json === "number" || json === null;
+  return isPlain ? json : parseSqlValue(json);
 }
 
 function parseSqlValue(json: unknown): SqlValue {

@@ -23,6 +23,7 @@ import type { Database } from "./database.ts";
 import { runRequiringColumns } from "./missing_columns.ts";
 import {
   type Arguments,
+  type Batch,
   type Condition,
   decodeRequests,
   type SqlSource,
@@ -80,6 +81,9 @@ interface Progress {
 
 /** The leader keeps a pipeline's progress in memory while it waits for the write lock. */
 const PROGRESS_LENGTH_MAX = MIB;
+/** A batch that may pause starts no further step after this time, or after results of this size. */
+const PAUSE_MS = 50;
+const PAUSE_BYTES = 256 * 1024;
 const NO_ARGUMENTS: Arguments = { args: [], namedArgs: [], wantsRows: false };
 const AUTO_VACUUM_MODES = [/^/, /^(full|1)$/i, /^(incremental|2)$/i];
 
@@ -290,7 +294,7 @@ export class Stream {
       case "execute":
         return `,"result":${yield* this.#runGuarded(request.step.source, request.step)}`;
       case "batch":
-        return `,"result":${yield* this.#runBatch(request.steps)}`;
+        return `,"result":${yield* this.#runBatch(request)}`;
       case "describe": {
         const statement = this.#parseSource(request);
         const description = describeStatement(this.#acquireConnection(false), statement);
@@ -368,8 +372,12 @@ export class Stream {
     return parseStatement(this.#resolveSqlText(source));
   }
 
-  *#runBatch(steps: readonly Step[]): Work {
+  *#runBatch({ steps, mayPause }: Batch): Work {
     const progress = this.#progress;
+    const pauseAtMs = performance.now() + PAUSE_MS;
+    const pauseAtFreeBytes = this.#encoder.freeBytes - PAUSE_BYTES;
+    const isPauseDue = (): boolean =>
+      performance.now() > pauseAtMs || this.#encoder.freeBytes < pauseAtFreeBytes;
     for (let index = progress.steps.length; index < steps.length; index += 1) {
       const step = steps[index]!;
       progress.isInStep ||= step.condition === null || this.#conditionHolds(step.condition);
@@ -385,10 +393,12 @@ export class Stream {
         progress.steps.push({ outcome: "error", json: this.#encoder.error(error) });
       }
       progress.isInStep = false;
+      if (mayPause && isPauseDue()) break;
     }
+    const paused = mayPause === null ? "" : `,"paused":${progress.steps.length < steps.length}`;
     const listOf = (wanted: StepOutcome): string =>
       progress.steps.map(({ outcome, json }) => outcome === wanted ? json : "null").join();
-    return `{"step_results":[${listOf("ok")}],"step_errors":[${listOf("error")}]}`;
+    return `{"step_results":[${listOf("ok")}],"step_errors":[${listOf("error")}]${paused}}`;
   }
 
   #conditionHolds(condition: Condition): boolean {

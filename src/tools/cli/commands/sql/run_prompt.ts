@@ -9,10 +9,11 @@ import type { CommandContext } from "../../command.ts";
 import { formatErrorText, toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
 import { withAtomicRebuilds } from "./atomic_rebuilds.ts";
+import { BatchSplitter } from "./batch_splitter.ts";
 import { completeSql } from "./complete_sql.ts";
 import { DOT_COMMANDS, expandReads, positionOf } from "./dot_commands.ts";
 import type { Display } from "./print_rows.ts";
-import { runBatch, splitBatches } from "./run_batch.ts";
+import { runBatch } from "./run_batch.ts";
 import type { Parameters } from "./sql_parameters.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
 import { isQuit, type Statement, StatementReader } from "./statement_reader.ts";
@@ -49,16 +50,23 @@ class Session {
     this.stream = new SqlStream(send);
   }
 
+  /** Returns the number of statements that have run. */
   async run(
     batch: readonly Statement[],
     options: CallOptions & { signal: AbortSignal },
-  ): Promise<void> {
+  ): Promise<number> {
     const { keyword, text, file, isInRebuild } = batch[0]!;
     const isTyped = file === undefined;
     const { stream } = this;
     const { info, warn } = this.#context;
-    if (keyword === ".help") return warn(HELP);
-    if (keyword === ".reconnect") return await this.#reconnect();
+    if (keyword === ".help") {
+      warn(HELP);
+      return 1;
+    }
+    if (keyword === ".reconnect") {
+      await this.#reconnect();
+      return 1;
+    }
     if (stream.isLost && (stream.isInTransaction || this.#hasSettings)) {
       const { failure } = await stream.run([]);
       throw new UsageError("The statement was not run", {
@@ -100,6 +108,7 @@ class Session {
     }
     await print();
     if (isTyped && changes > 0) info(`${counted(changes, "row")} changed`);
+    return finished;
   }
 
   async #reconnect(): Promise<void> {
@@ -117,6 +126,12 @@ export async function runPrompt(
   const { host, style } = context;
   const { clock } = await context.runtime();
   const session = new Session(context, options);
+  const splitter = new BatchSplitter({
+    stream: () => session.stream,
+    parameters: options.parameters,
+    // If a result cannot be printed, the transaction stays open, so no later statement may have run.
+    needsSingleResults: () => true,
+  });
   const lines: string[] = [];
   let reader = new StatementReader();
   let running: AbortController | null = null;
@@ -178,9 +193,9 @@ export async function runPrompt(
         })
         : expanded;
       for await (const statements of input) {
-        for (const batch of splitBatches(statements, () => session.stream.isInTransaction)) {
+        for (const batch of splitter.split(statements)) {
           if (isQuit(batch[0]!)) break reading;
-          await session.run(batch, request);
+          splitter.advance(await session.run(batch, request));
         }
       }
     } catch (error) {

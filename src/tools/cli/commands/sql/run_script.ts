@@ -7,10 +7,11 @@ import { onlyReads } from "../../../../stores/sql/text/only_reads.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withAtomicRebuilds } from "./atomic_rebuilds.ts";
+import { BatchSplitter } from "./batch_splitter.ts";
 import { expandReads, positionOf } from "./dot_commands.ts";
 import { withKeptChanges } from "./kept_changes.ts";
 import type { Display } from "./print_rows.ts";
-import { runBatch, splitBatches } from "./run_batch.ts";
+import { runBatch } from "./run_batch.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
 import type { Parameters } from "./sql_parameters.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
@@ -41,6 +42,11 @@ export async function runScript(
   const { send, display, parameters, input, callOptions, signal, checksDrops } = options;
   const stream = new SqlStream(send);
   const progress: ScriptProgress = { line: "", transactionLine: "", committedLine: "" };
+  const splitter = new BatchSplitter({
+    stream: () => stream,
+    parameters,
+    needsSingleResults: () => display.hasTimer === true,
+  });
   const runNext = async (batch: readonly Statement[]): Promise<void> => {
     const line = positionOf(batch[0]);
     progress.line = line;
@@ -60,9 +66,13 @@ export async function runScript(
       progress.transactionLine = stream.isInTransaction ? progress.transactionLine || line : "";
       if (!stream.isInTransaction && mayHaveCommitted(batch[0]!)) progress.committedLine = line;
     }
-    await print();
+    splitter.advance(finished);
+    await print((statement) => progress.line = positionOf(statement));
     progress.line = positionOf(batch[finished]);
     if (failure === null) return;
+    // If a whole request exceeds a limit, the server does not report which statement was running.
+    const exceedsLimit = stream.isLost && failure.exit === ExitCode.refused;
+    if (exceedsLimit && batch.length > 1) progress.line += ` to ${positionOf(batch.at(-1))}`;
     const { keyword, text, isInRebuild } = batch[0]!;
     const isRolledBack = progress.transactionLine !== "" || isInRebuild || keyword === ".import";
     if (isRolledBack) throw failure;
@@ -82,7 +92,7 @@ export async function runScript(
     const session = { stream, clock, callOptions: () => ({ ...callOptions(), signal }) };
     for await (const statements of withAtomicRebuilds(expandReads(context, input), session)) {
       isWaitingForInput = false;
-      for (const batch of splitBatches(statements, () => stream.isInTransaction)) {
+      for (const batch of splitter.split(statements)) {
         if (isQuit(batch[0]!)) return;
         await runNext(batch);
       }

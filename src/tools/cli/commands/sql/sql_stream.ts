@@ -11,6 +11,7 @@ import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { withLeaseReads } from "../../../../server/sql/lease_reads.ts";
 import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
 import { requestOnlyReads, withStaleReads } from "../../../../server/sql/stale_reads.ts";
+import { toHranaValue } from "../../../../server/sql/subscribe_sql.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
@@ -112,12 +113,22 @@ export interface RunOptions extends CallOptions {
   readonly closes?: boolean;
   /** If true, a `DROP TABLE` fails if a foreign key protects the table. */
   readonly checksDrops?: boolean;
+  /** If true, the server may stop after any statement. The results show how many have run. */
+  readonly mayPause?: boolean;
 }
+
+/** Text, a float, null, or a blob in the form of Hrana. */
+export type PlainValue = string | number | null | {
+  readonly type: "blob";
+  readonly base64: string;
+};
 
 export interface BoundStatement {
   readonly sql: string;
   /** Hrana values. */
   readonly args?: readonly object[];
+  /** Replaces `args`. Thousands of values are much cheaper to send in this form. */
+  readonly plainArgs?: readonly PlainValue[];
 }
 
 interface StatementsOutcome {
@@ -132,6 +143,7 @@ export class SqlStream {
   #baton: string | null = null;
   #streamLostError: CommandFailure | null = null;
   #isInTransaction = false;
+  #hasExtensions = false;
 
   constructor(send: SendCall) {
     this.#send = send;
@@ -140,6 +152,11 @@ export class SqlStream {
   /** The state after the last response, also if the stream was closed or lost since. */
   get isInTransaction(): boolean {
     return this.#isInTransaction;
+  }
+
+  /** True if the node that sent the last response knows this store's extensions of Hrana. */
+  get hasExtensions(): boolean {
+    return this.#hasExtensions;
   }
 
   /** A lost stream fails every statement, because a new one would lack its state. */
@@ -159,18 +176,20 @@ export class SqlStream {
   /** Runs statements in one request, up to the first error. Never rejects. */
   async run(
     statements: readonly (string | BoundStatement)[],
-    { closes = false, checksDrops = true, ...options }: RunOptions = {},
+    { closes = false, checksDrops = true, mayPause = false, ...options }: RunOptions = {},
   ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     if (options.signal?.aborted) {
       return { results: [], failure: interruptedFailure("the statement was not run") };
     }
     const bound = statements.map((sql): BoundStatement => typeof sql === "string" ? { sql } : sql);
-    const steps = bound.map(({ sql, args }, step) => ({
-      stmt: { sql: checksDrops ? withDropCheck(sql) : sql, args, want_rows: true },
+    const steps = bound.map((statement, step) => ({
+      stmt: this.#encodeStatement(statement, checksDrops),
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
     }));
-    const requests = [{ type: "batch", batch: { steps } }, { type: "get_autocommit" }];
+    const requests = [{ type: "batch", batch: { steps, may_pause: mayPause } }, {
+      type: "get_autocommit",
+    }];
     if (closes) requests.push({ type: "close" });
     const sentBaton = this.#baton;
     try {
@@ -185,7 +204,8 @@ export class SqlStream {
           message: "The stream was closed",
         });
       }
-      const { step_results: results, step_errors: errors } = batch.response.result;
+      const { step_results: results, step_errors: errors, paused } = batch.response.result;
+      this.#hasExtensions = paused !== undefined;
       const error: SqlError | undefined = errors.find(Boolean);
       const failure = error ? sqlFailure(error, bound[errors.indexOf(error)]!.sql) : null;
       return { results: results.filter(Boolean), failure };
@@ -208,6 +228,15 @@ export class SqlStream {
   async close(): Promise<void> {
     if (this.#baton === null) return;
     await this.#request([{ type: "close" }], { timeoutMs: CLOSE_TIMEOUT_MS }).catch(() => {});
+  }
+
+  #encodeStatement({ sql: text, args, plainArgs }: BoundStatement, checksDrops: boolean): object {
+    const sql = checksDrops ? withDropCheck(text) : text;
+    if (plainArgs === undefined) return { sql, args, want_rows: true };
+    // Only within a transaction is it certain that the same node runs the next request.
+    if (this.#hasExtensions && this.#isInTransaction) return { sql, plain_args: plainArgs };
+    const isHrana = (value: PlainValue): boolean => typeof value === "object" && value !== null;
+    return { sql, args: plainArgs.map((value) => isHrana(value) ? value : toHranaValue(value)) };
   }
 
   #request(requests: readonly object[], options: CallOptions): Promise<Uint8Array> {

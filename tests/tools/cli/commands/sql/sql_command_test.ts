@@ -37,6 +37,8 @@ class Bench {
   lostWord = "LOST";
   /** If false, the question about a lost reply fails. */
   answersQuestions = false;
+  /** If false, the node ignores the fields that extend Hrana. */
+  hasExtensions = true;
   readonly calls = new CallObserver();
 
   /** The reply to a call that contains `lostWord` is lost. */
@@ -48,6 +50,10 @@ class Bench {
     const send = cluster[sendCall].bind(cluster);
     cluster[sendCall] = async (call, options) => {
       if (decodeQuestion(call) && !this.answersQuestions) throw new Error("The question failed");
+      if (!this.hasExtensions) {
+        const text = new TextDecoder().decode(call).replace(/"(may_pause|plain_args)"/g, '"other"');
+        call = new TextEncoder().encode(text);
+      }
       const reply = await send(call, options);
       if (decodeNotRun(reply) !== null) return reply;
       this.callCount += 1;
@@ -193,6 +199,64 @@ describe("raft sql", () => {
     assert.deepEqual(await bench.failure(`BEGIN; ${inserts[0]}`), [2]);
     assert.deepEqual(await bench.failure(`SAVEPOINT s; ${inserts[0]}\n.quit`), [2]);
     assert.equal(await bench.sql("SELECT * FROM t"), "");
+  });
+
+  test("batches queries, and stops at the first error", async (bench) => {
+    const numbers = Array.from({ length: 200 }, (_, at) => at);
+    const queries = numbers.map((a) => `SELECT abs(-${a} - 1);`);
+    const expected = numbers.map((a) => `${a + 1}\n`).join("");
+    const overflow = "SELECT abs(-9223372036854775807 - 1);";
+    for (const bad of [overflow, "SELECT abs(?1);"]) {
+      bench.callCount = 0;
+      const script = [...queries, bad, ...queries, "INSERT INTO t VALUES (1)"].join("\n");
+      const { exit, output, errors } = await bench.run(["sql", script]);
+      assert.deepEqual([exit, output], [ExitCode.usage, expected]);
+      assert.match(errors, /line 201:/);
+      assert.ok(bench.callCount < 50, `${bench.callCount} requests`);
+    }
+    assert.equal(await bench.sql("SELECT count(*) FROM t"), "0\n");
+  });
+
+  test("batches reads and changes within a transaction", async (bench) => {
+    const steps = Array.from(
+      { length: 100 },
+      (_, a) =>
+        `INSERT INTO t VALUES (-1); UPDATE t SET a = ${a} WHERE a = -1; SELECT max(a) FROM t;`,
+    );
+    const bad = steps[0]!;
+    assert.deepEqual(await bench.failure(["BEGIN;", ...steps, bad, "COMMIT"].join("\n")), [4, 102]);
+    assert.ok(bench.callCount < 100, `${bench.callCount} requests`);
+    const output = await bench.sql(["BEGIN;", ...steps, "COMMIT"].join("\n"));
+    assert.equal(output, steps.map((_, a) => `${a}\n`).join(""));
+  });
+
+  test("never batches a statement that commits", async (bench) => {
+    bench.lostWord = "VALUES (2)";
+    const inserts = [1, 2, 3].map((a) => `INSERT INTO t VALUES (${a});`);
+    assert.deepEqual(await bench.failure(inserts.join("\n")), [ExitCode.unknownOutcome, 2]);
+    assert.equal(await bench.sql("SELECT a FROM t"), "1\n2\n");
+    bench.lostWord = "RELEASE s2";
+    const saved = [1, 2, 3].map((at) =>
+      `SAVEPOINT s${at}; INSERT INTO t VALUES (1${at}); RELEASE s${at};`
+    );
+    assert.deepEqual(await bench.failure(saved.join("\n")), [ExitCode.unknownOutcome, 2]);
+    assert.equal(await bench.sql("SELECT a FROM t WHERE a > 10"), "11\n12\n");
+  });
+
+  test("pauses a batch after a slow statement, and continues with the next", async (bench) => {
+    const count = (limit: number): string =>
+      `WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT ${limit}) SELECT max(i) FROM c;`;
+    bench.callCount = 0;
+    assert.equal(await bench.sql([1, 2_000_000, 3, 4].map(count).join("")), "1\n2000000\n3\n4\n");
+    // The first statement, the slow one, the other two, and the end of the stream.
+    assert.ok(bench.callCount >= 4, `${bench.callCount} requests`);
+  });
+
+  test("gives each query of a batch the whole limit on size", async (bench) => {
+    const lengths = [1, 200_000, 15 * 1024 * 1024 - 100_000, 1];
+    const queries = lengths.map((length) => `SELECT printf('%.*c', ${length}, 'x');`);
+    const output = await bench.sql(`BEGIN; ${queries.join("")} COMMIT`);
+    assert.deepEqual(output.trimEnd().split("\n").map((line) => line.length), lengths);
   });
 
   test("prints the stored row of a write whose reply was lost", async (bench) => {
@@ -730,6 +794,17 @@ describe("the output of raft sql", () => {
 });
 
 describe("raft sql import --table", () => {
+  test("stores the same values if the node lacks the extensions of Hrana", async (bench) => {
+    const file = join(bench.folder, "values.csv");
+    fs.writeFileSync(file, `i,r,s,b\n9007199254740993,0.1,"7",x'00ff'\n,2.0,"",\n`);
+    for (const table of ["plain", "hrana"]) {
+      bench.hasExtensions = table === "plain";
+      await bench.sql("import", file, "--table", table);
+      const stored = await bench.sql(`SELECT quote(i), quote(r), quote(s), quote(b) FROM ${table}`);
+      assert.equal(stored, "9007199254740993|0.1|7|X'00FF'\nNULL|2.0|NULL|NULL\n");
+    }
+  });
+
   function load(bench: Bench, csv: string, ...words: string[]) {
     const host = newHost();
     host.standardInput.chunks = async function* () {
