@@ -34,6 +34,9 @@ const KIND_OF_VERB = new Map(
 const HEAD_TOKENS = 10;
 const CACHED_TEXTS_MAX = 500;
 export const CACHED_LENGTH_MAX = 8_192;
+/** A bulk load repeats one long `INSERT` with thousands of parameters. */
+const PARSED_LENGTH_MAX = 8 * CACHED_LENGTH_MAX;
+const CACHE_LENGTH_MAX = CACHED_TEXTS_MAX * CACHED_LENGTH_MAX;
 
 export interface Statement {
   readonly sql: string;
@@ -59,6 +62,7 @@ export interface Statement {
 }
 
 const cache = new Map<string, Statement>();
+let cacheLength = 0;
 const encoder = new TextEncoder();
 
 /** Returns the classified statement of a text. Throws unless the text has exactly one statement. */
@@ -72,8 +76,13 @@ export function parseStatement(sql: string): Statement {
     throw new SqlError("SQL_MANY_STATEMENTS", message);
   }
   const statement = classifyStatement(first);
-  if (cache.size === CACHED_TEXTS_MAX) cache.clear();
-  if (sql.length <= CACHED_LENGTH_MAX) cache.set(sql, statement);
+  if (sql.length > PARSED_LENGTH_MAX) return statement;
+  if (cache.size === CACHED_TEXTS_MAX || cacheLength + sql.length > CACHE_LENGTH_MAX) {
+    cache.clear();
+    cacheLength = 0;
+  }
+  cache.set(sql, statement);
+  cacheLength += sql.length;
   return statement;
 }
 

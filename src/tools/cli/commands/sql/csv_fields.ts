@@ -22,6 +22,7 @@ const SPACE_BEFORE_QUOTED = /^ +"[^"]*(""[^"]*)*(" *)?$/;
 const SPACE_AFTER_QUOTED = /^"[^"]*" +$/;
 /** As in `"5\" disk"`. */
 const BACKSLASH_ESCAPE = /^"[^"]*\\"/;
+const INNER_LINE_BREAK = /[\r\n][^\r\n]/;
 
 /** An unquoted empty field is null. An unquoted `x'00ff'` is the form in which blobs are printed. */
 export type CsvField = string | null | { readonly blob: string };
@@ -40,6 +41,7 @@ export function fieldText(field: CsvField): string {
 
 function unquotedField(text: string): CsvField {
   if (text === "") return null;
+  if (text[0] !== "x") return text;
   const hasWholeBytes = (text.length - "x''".length) % 2 === 0;
   return hasWholeBytes && /^x'[\da-f]*'$/.test(text) ? { blob: text } : text;
 }
@@ -72,13 +74,16 @@ export class FieldReader {
     // The start of the current field in `raw`. One delimiter follows each field.
     let at = 0;
     const fields = record.map((value) => {
-      const quoted = `"${value.replaceAll('"', '""')}"`;
-      const wasQuoted = raw.startsWith(quoted, at);
+      const hasQuote = value.includes('"');
+      const escaped = hasQuote ? value.replaceAll('"', '""') : value;
+      const closingAt = at + 1 + escaped.length;
+      const wasQuoted = raw[at] === '"' && raw[closingAt] === '"' &&
+        raw.startsWith(escaped, at + 1);
       if (wasQuoted) {
-        at += quoted.length + 1;
+        at = closingAt + 2;
         return value;
       }
-      const written = value.includes('"') ? this.#readBare(value, raw.slice(at), line) : value;
+      const written = hasQuote ? this.#readBare(value, raw.slice(at), line) : value;
       at += written.length + 1;
       return unquotedField(written);
     });
@@ -126,7 +131,7 @@ export class FieldReader {
    */
   #checkJoinedRows({ record, raw }: ParsedRecord, line: number): void {
     const delimiter = this.#options.delimiters[0]!;
-    const lines = raw.match(/[^\r\n]+/g) ?? [];
+    const lines = INNER_LINE_BREAK.test(raw) ? raw.match(/[^\r\n]+/g)! : [raw];
     const isRow = (text: string): boolean => text.split(delimiter).length === record.length;
     // With one column, any line of text would pass as a row, so that is no evidence.
     const mayBeSeparateRows = record.length > 1 && lines.length > 1 && lines.every(isRow);

@@ -39,6 +39,7 @@ const APOSTROPHE_FIX = [
 ];
 const BYTE_ORDER_MARKS = /^\ufeff+/;
 const LINE_WITHOUT_VALUES = /^[\s,;]*$/;
+const LINE_BREAK = /\r\n?|\n/g;
 const FIRST_LINE = /^([^\r\n]*)(\r\n?|\n)/;
 /** Excel reads the delimiter from such a line. */
 const DELIMITER_DECLARATION = /^"?sep=([^"])"?$/i;
@@ -72,6 +73,12 @@ function lengthWithoutQuotes(text: string): number {
   return text.replaceAll('"', "").length;
 }
 
+function countLineBreaks(text: string): number {
+  let count = 0;
+  while (LINE_BREAK.test(text)) count += 1;
+  return count;
+}
+
 async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
   let head = "";
   while (head.length < HEAD_LENGTH) {
@@ -80,6 +87,17 @@ async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
     head += next.value;
   }
   return head;
+}
+
+/** Passes text, or the end of the file, to the parser. Returns its error, if there is one. */
+function writeText(parser: Parser, text: string | null): Promise<unknown> {
+  return new Promise((resolve) => {
+    // decode_text.ts has turned invalid bytes into lone surrogates. The parser would hide them by
+    // substituting a valid character. A NUL survives the parser, so `#requireText` can reject it
+    // with the number of its line.
+    if (text !== null) parser.write(text.replace(/\p{Surrogate}/gu, "\0"), resolve);
+    else parser.end(resolve as () => void);
+  });
 }
 
 export class CsvReader {
@@ -132,20 +150,25 @@ export class CsvReader {
     // `DELIMITERS` then stay in effect. The rows under a title thus fail with too many fields,
     // instead of being imported as one column.
     if (delimiter !== undefined) this.delimiters = [delimiter];
-    const parser = await this.#createParser(onRow);
-    await this.#parse(parser, body);
+    const parse = await this.#createParser(onRow);
+    await parse(body);
     for await (const text of texts) {
       // Each finished row resets this length during the parse.
       this.#unfinishedLength += lengthWithoutQuotes(text);
-      await this.#parse(parser, text);
+      await parse(text);
       this.#limitRow(this.#unfinishedLength);
     }
-    await this.#parse(parser, null);
+    await parse(null);
     if (this.names.length === 0) throw csvError(1, "The file has no header and no rows", []);
   }
 
-  /** The parser is lenient, because `#readRecord` checks the quotes and the number of fields. */
-  async #createParser(onRow: (row: CsvRow) => void): Promise<Parser> {
+  /**
+   * Returns a function that parses the next text. Null marks the end of the file. The parser is
+   * lenient, because `#readRecord` checks the quotes and the number of fields.
+   */
+  async #createParser(
+    onRow: (row: CsvRow) => void,
+  ): Promise<(text: string | null) => Promise<void>> {
     const { quotes } = this.#options;
     const fieldReader = new FieldReader({
       delimiters: this.delimiters,
@@ -161,27 +184,23 @@ export class CsvReader {
       relax_quotes: true,
       max_record_size: ROW_BYTES_MAX,
       raw: true,
-      on_record: (record: unknown) =>
-        void this.#readRecord(record as ParsedRecord, fieldReader, onRow),
     } as Options);
-    // `#parse` receives each error through a callback. Without a listener, the stream would also
+    // The option `on_record` would build a report of the parser's progress for each record.
+    const records: ParsedRecord[] = [];
+    parser.push = (record: ParsedRecord | null): boolean => {
+      if (record !== null) records.push(record);
+      return true;
+    };
+    // `writeText` receives each error through a callback. Without a listener, the stream would also
     // throw it as an uncaught exception.
     parser.on("error", () => {});
-    return parser;
-  }
-
-  /** Passes the next text to the parser. Null marks the end of the file. */
-  async #parse(parser: Parser, text: string | null): Promise<void> {
-    const error = await new Promise<unknown>((resolve) => {
-      // decode_text.ts has turned invalid bytes into lone surrogates. The parser would hide them by
-      // substituting a valid character. A NUL survives the parser, so `#requireText` can reject it
-      // with the number of its line.
-      if (text !== null) parser.write(text.replace(/\p{Surrogate}/gu, "\0"), resolve);
-      else parser.end(resolve as () => void);
-    });
-    if (!error) return;
-    const cause = PARSER_ERRORS[(error as { code: string }).code];
-    throw cause ? csvError(this.#line, cause, [...QUOTE_FIX, DELIMITER_FIX]) : error;
+    return async (text) => {
+      const error = await writeText(parser, text);
+      for (const record of records.splice(0)) this.#readRecord(record, fieldReader, onRow);
+      if (!error) return;
+      const cause = PARSER_ERRORS[(error as { code: string }).code];
+      throw cause ? csvError(this.#line, cause, [...QUOTE_FIX, DELIMITER_FIX]) : error;
+    };
   }
 
   warn(kind: string, line: number, text: string): void {
@@ -285,7 +304,7 @@ export class CsvReader {
     // Removing the quotes copies the text, so only a row that may be too long is measured.
     if (raw.length > ROW_BYTES_MAX) this.#limitRow(lengthWithoutQuotes(raw));
     this.#unfinishedLength = 0;
-    this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
+    this.#line += countLineBreaks(raw);
     const fields = fieldReader.read(parsed, line).map((field) => this.#unescape(field, line));
     const isHeader = names.length === 0;
     if (isHeader) {

@@ -17,6 +17,8 @@ import { fitsFloat, isInt64, NUMBER, THOUSANDS_WITH_DOT } from "./csv_values.ts"
 
 /** A number within this many first rows suggests that the user expects a numeric column. */
 const SAMPLE_ROWS = 20;
+/** Every integer of this length is below 2^53. */
+const SAFE_DIGITS_MAX = 15;
 const INTEGER = /^(0|-?[1-9]\d*)$/;
 /** A leading zero marks an identifier, such as a postal code. */
 const IDENTIFIER = /^0\d+$/;
@@ -80,6 +82,8 @@ class ReleaseDetector {
   #highestMinor = 0;
 
   add(text: string, line: number): void {
+    // One other value rules out releases, whatever follows.
+    if (!this.#hasOnlyReleases) return;
     const release = RELEASE.exec(text);
     if (release === null) {
       this.#hasOnlyReleases = false;
@@ -144,6 +148,8 @@ class NumberDetector {
     const isInteger = INTEGER.test(text);
     const isNumber = isInteger ? isInt64(text) : DECIMAL.test(text) && fitsFloat(text);
     if (!isNumber) this.#firstNonNumber = { line, text };
+    // A short integer is no evidence for any of the questions below.
+    if (isInteger && text.length <= SAFE_DIGITS_MAX && text[0] !== "-") return;
     this.#hasLargeInteger ||= isInteger && !Number.isSafeInteger(Number(text));
     this.#mayHaveCode ||= /e/i.test(text) && !PRINTED_EXPONENT.test(text);
     this.#mayGroupWithDots &&= isInteger || THOUSANDS_WITH_DOT.test(text);
@@ -194,6 +200,7 @@ export class InferredType {
     if (this.#rowCount <= SAMPLE_ROWS) this.#hasNumberInSample ||= resemblesNumber(text);
     this.#detector.add(text, line);
     if (this.#firstInexact !== undefined) return;
+    if (this.#exactTypes.every((type) => printsBack(field, type))) return;
     this.#exactTypes = this.#exactTypes.filter((type) => printsBack(field, type));
     if (this.#exactTypes.length === 0) this.#firstInexact = { line, text };
   }

@@ -9,12 +9,16 @@
  */
 import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { type CsvField, fieldText } from "./csv_fields.ts";
+import type { PlainValue } from "./sql_stream.ts";
 
 /** The text that SQLite converts in a numeric column. */
 export const NUMBER: RegExp = /^[ \t-\r]*[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?[ \t-\r]*$/i;
 /** `fitsFloat` accepts a float that was printed with up to this many digits, as by NumPy. */
 const PRINTED_DIGITS_MAX = 19;
 const INT64_DIGITS_MAX = 19;
+/** A floating-point number always keeps this many digits. */
+const EXACT_DIGITS_MAX = 15;
+const PLAIN_DECIMAL = /^-?\d+(?:\.\d+)?$/;
 const INTEGER_UP_TO_19_DIGITS = /^\s*[-+]?0*\d{1,19}\s*$/;
 const EXPONENT_OR_POINT = /e.*|\./gi;
 const WITHOUT_OUTER_ZEROS = /[1-9](\d*[1-9])?/;
@@ -40,6 +44,7 @@ function significantDigits(text: string): string {
 
 /** True if the nearest floating-point number has all the digits of `text`. */
 export function fitsFloat(text: string): boolean {
+  if (text.length <= EXACT_DIGITS_MAX && PLAIN_DECIMAL.test(text)) return true;
   const value = Number(text);
   if (text === String(value)) return true;
   const digits = significantDigits(text);
@@ -56,17 +61,12 @@ export interface Problems {
   losesDigits(reason: string): void;
 }
 
-/** Returns an argument in the JSON form of the SQL protocol. */
-export type Convert = (field: NonNullable<CsvField>, problems: Problems) => object;
+export type Convert = (field: NonNullable<CsvField>, problems: Problems) => PlainValue;
 
-function toText(field: NonNullable<CsvField>): object {
-  return { type: "text", value: fieldText(field) };
-}
-
-function toTextOrBlob(field: NonNullable<CsvField>, { warn }: Problems): object {
+function toTextOrBlob(field: NonNullable<CsvField>, { warn }: Problems): PlainValue {
   // PostgreSQL prints a blob as `\x00ff`. That form is not decoded, but the user may expect it.
   if (fieldText(field).startsWith("\\x")) warn("was stored as text; write a blob as x'00ff'");
-  if (typeof field === "string") return toText(field);
+  if (typeof field === "string") return field;
   const hex = field.blob.slice("x'".length, -1);
   const bytes = new Uint8Array(hex.length / 2)
     .map((_, at) => parseInt(hex.slice(2 * at, 2 * at + 2), 16));
@@ -87,19 +87,19 @@ export function affinityOf(type: string): "INTEGER" | "TEXT" | "BLOB" | "REAL" |
  */
 export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   const affinity = affinityOf(type);
-  if (affinity === "TEXT") return toText;
+  if (affinity === "TEXT") return fieldText;
   if (affinity === "BLOB") return toTextOrBlob;
   // A type such as DATE has numeric affinity too, but text is normal there, and needs no warning.
   const expectsNumbers = affinity !== "NUMERIC" || /NUM|DEC|BOOL/i.test(type);
   return (text, { warn, losesDigits }) => {
     if (typeof text !== "string" || !NUMBER.test(text)) {
       if (expectsNumbers) warn("is not a number, and was stored as text");
-      return toText(text);
+      return fieldText(text);
     }
     if (LEADING_ZERO.test(text)) losesDigits("a number has no leading zeros");
     // A JavaScript number would round a large integer. Send text, which SQLite converts exactly.
     // A REAL column rounds integers too, so its values need the check below.
-    if (affinity !== "REAL" && isInt64(text)) return toText(text);
+    if (affinity !== "REAL" && isInt64(text)) return text;
     const value = Number(text);
     if (!fitsFloat(text) && !INFINITY.test(text)) losesDigits("SQLite rounds it");
     if (mayGroupWithDots && THOUSANDS_WITH_DOT.test(text)) {
@@ -107,6 +107,6 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
     }
     // Send other numbers already converted, because SQLite's conversion from text does not always
     // find the nearest floating-point number. JSON has no infinity, so an overflow is sent as text.
-    return Number.isFinite(value) ? { type: "float", value } : toText(text);
+    return Number.isFinite(value) ? value : text;
   };
 }

@@ -27,12 +27,12 @@ import {
   type TableColumn,
 } from "./csv_columns.ts";
 import { csvError } from "./csv_errors.ts";
-import { fieldText } from "./csv_fields.ts";
+import { type CsvField, fieldText } from "./csv_fields.ts";
 import { type CsvRow, foldName } from "./csv_reader.ts";
-import { affinityOf, type Convert, converterFor } from "./csv_values.ts";
+import { affinityOf, type Convert, converterFor, type Problems } from "./csv_values.ts";
 import { asFailure, hasSqlCode, interruptedFailure } from "./sql_failure.ts";
 import type { StatementResult } from "../../../../stores/sql/protocol/statement_result.ts";
-import type { BoundStatement, SqlStream } from "./sql_stream.ts";
+import type { BoundStatement, PlainValue, SqlStream } from "./sql_stream.ts";
 
 const KEEPALIVE_MS = 1_000;
 const ROLLBACK_TIMEOUT_MS = 5_000;
@@ -157,6 +157,21 @@ class TableLoader {
   #isNewTable = false;
   /** These columns have refused NULL, so they store an empty cell as the empty string. */
   readonly #emptyTextColumns = new Set<Column>();
+  /** The cell that is being converted. */
+  #cell!: { readonly line: number; readonly field: CsvField; readonly column: Column };
+  /** Reports the problems of `#cell`. */
+  readonly #problems: Problems = {
+    warn: (problem) => {
+      const { line, column } = this.#cell;
+      const text = `${this.#describeCell()} ${problem} (first occurrence)`;
+      this.#csv.reader.warn(column.name + problem, line, text);
+    },
+    losesDigits: (reason) => {
+      if (this.#options.allowDigitLoss) return this.#problems.warn(`lost digits: ${reason}`);
+      const cause = `${this.#describeCell()} would lose digits: ${reason}`;
+      throw csvError(this.#cell.line, cause, DIGIT_LOSS_FIX);
+    },
+  };
 
   constructor(options: ImportOptions, csv: CheckedCsv) {
     this.#options = options;
@@ -326,38 +341,37 @@ class TableLoader {
   }
 
   #toInsert(rows: readonly CsvRow[]): BoundStatement {
-    const args = rows.flatMap((row) => this.#columns.map((column) => this.#toValue(row, column)));
+    const plainArgs: PlainValue[] = [];
+    for (const row of rows) {
+      for (const column of this.#columns) plainArgs.push(this.#toValue(row, column));
+    }
     const table = quoteName(this.#options.table);
     const names = this.#columns.map(({ name }) => quoteName(name)).join(",");
     const placeholders = this.#columns.map(() => "?").join(",");
-    const values = rows.map(() => `(${placeholders})`).join(",");
-    return { sql: `INSERT INTO ${table} (${names}) VALUES ${values}`, args };
+    const values = Array(rows.length).fill(`(${placeholders})`).join(",");
+    return { sql: `INSERT INTO ${table} (${names}) VALUES ${values}`, plainArgs };
   }
 
-  /** Returns an argument in the JSON form of the SQL protocol. */
-  #toValue({ line, fields }: CsvRow, column: Column): object {
+  #describeCell(): string {
+    const { field, column } = this.#cell;
+    const cell = field === null ? "an empty cell" : `"${fieldText(field).slice(0, 40)}"`;
+    return `${cell} in the column ${quoteName(column.name)}`;
+  }
+
+  #toValue({ line, fields }: CsvRow, column: Column): PlainValue {
     const { reader } = this.#csv;
     const field = fields[column.at] ?? null;
-    const subject = (): string => {
-      const cell = field === null ? "an empty cell" : `"${fieldText(field).slice(0, 40)}"`;
-      return `${cell} in the column ${quoteName(column.name)}`;
-    };
-    const warn = (problem: string): void =>
-      reader.warn(column.name + problem, line, `${subject()} ${problem} (first occurrence)`);
-    const losesDigits = (reason: string): void => {
-      if (this.#options.allowDigitLoss) return warn(`lost digits: ${reason}`);
-      throw csvError(line, `${subject()} would lose digits: ${reason}`, DIGIT_LOSS_FIX);
-    };
+    this.#cell = { line, field, column };
     if (field === null) {
-      if (!this.#emptyTextColumns.has(column)) return { type: "null" };
-      warn("was stored as the empty string, because the column is NOT NULL");
-      return { type: "text", value: "" };
+      if (!this.#emptyTextColumns.has(column)) return null;
+      this.#problems.warn("was stored as the empty string, because the column is NOT NULL");
+      return "";
     }
     if (field === "") {
       // The file has a quoted `""`. Type inference ignores such cells, so a column that it made
       // numeric must store them as NULL, and not as text.
       const isInferredNumber = this.#isNewTable && column.type !== "TEXT" && column.type !== "BLOB";
-      if (isInferredNumber) return { type: "null" };
+      if (isInferredNumber) return null;
       // A program that quotes even the header probably quotes every cell, so it may have meant NULL.
       if (reader.hasQuotedHeader) {
         reader.warn(
@@ -367,7 +381,7 @@ class TableLoader {
         );
       }
     }
-    return column.convert(field, { warn, losesDigits });
+    return column.convert(field, this.#problems);
   }
 
   /** Runs a query whose only parameter is the name of the table. */
