@@ -22,7 +22,9 @@
  * The system `minimal` is this project with a state machine that does as little as that of `craft`.
  * It supports only the scenarios that measure puts.
  *
- * With E2E_TLS=1, raft and etcd use mutual TLS for peers and clients.
+ * The systems `raft-secret` and `etcd-tls` use mutual TLS for peers and clients, as a cluster on a
+ * network does. They support the scenarios `put` and `get`. With E2E_TLS=1, `raft` and `etcd` use
+ * certificates too.
  *
  * Every system gets the same warm-up, because JIT compilation takes seconds of load. All systems
  * are driven by the load generator of `raft bench`. The tables show its CPU share, and that of all
@@ -97,6 +99,9 @@ const nodes = readWholeNumber(values, "nodes");
 function reasonToSkip(system: System, scenario: Scenario): string | null {
   const { nodesMin = 1, isPutsOnly = false, isFor } = scenario;
   if (system.isPutsOnly === true && !isPutsOnly) return `${system.name} supports only puts`;
+  if (system.scenarios?.includes(scenario.name) === false) {
+    return `${system.name} supports only ${system.scenarios.join(" and ")}`;
+  }
   if (nodes < nodesMin) return `it takes ${nodesMin} nodes to show it`;
   return isFor?.(system) === false ? `${system.name} cannot do it` : null;
 }

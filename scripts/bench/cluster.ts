@@ -26,6 +26,8 @@ export interface ClusterOptions {
   readonly nodeCount?: number;
   /** One-way delay between nodes. Only this project's clusters support it. */
   readonly delayMs?: number;
+  /** If true, raft has a cluster secret and etcd uses mutual TLS. No other system supports it. */
+  readonly isSecured?: boolean;
 }
 
 const NODES_DEFAULT = 3;
@@ -45,6 +47,8 @@ export interface System {
   readonly isOwn?: boolean;
   /** True if the system supports only the scenarios with `isPutsOnly`. */
   readonly isPutsOnly?: boolean;
+  /** The names of the scenarios that the system supports. The default is all. */
+  readonly scenarios?: readonly string[];
   /** The system's label in the results of a measurement. The default is its name. */
   labelOf?(measurement: string): string;
   /** Describes the system, including its version. */
@@ -139,6 +143,11 @@ export abstract class Cluster {
 
   get nodes(): readonly ClusterNode[] {
     return this.#nodes;
+  }
+
+  /** The environment variables that give a client process its credentials. */
+  get clientVariables(): Readonly<Record<string, string>> {
+    return {};
   }
 
   protected environment(): Readonly<Record<string, string | undefined>> {

@@ -23,9 +23,11 @@ export class LoadProcess<Request extends object> {
     script: URL,
     options: object = {},
     execPath: string = process.execPath,
+    variables: Readonly<Record<string, string>> = {},
   ): Promise<LoadProcess<Request>> {
     const child = fork(fileURLToPath(script), [JSON.stringify(options)], {
       execPath,
+      env: { ...process.env, ...variables },
       serialization: "json",
     });
     const started = new LoadProcess<Request>(child);

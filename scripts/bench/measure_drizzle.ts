@@ -9,6 +9,7 @@
  *   embedded   three applications, which each embed a node of --package (a file from npm pack)
  *   http       one application, and three nodes of --binary
  *   postgres   one application with a pool of node-postgres, a primary and two standbys
+ * embedded-secret and http-secret are the same with a cluster secret, and so with TLS.
  * --older-package and --older add another release to "embedded" and to "http". The applications run
  * on Bun, unless --runtime names a Node executable.
  *
@@ -93,10 +94,19 @@ function releasesOf(start: typeof startEmbedded, own: FileOption, older: FileOpt
   });
 }
 
+function withSecret(starts: readonly Start[]): Start[] {
+  return starts.map((start) => (setup) => start({ ...setup, isSecured: true }));
+}
+
+const embedded = (): Start[] => releasesOf(startEmbedded, "package", "older-package");
+const http = (): Start[] => releasesOf(startOverHttp, "binary", "older");
+
 const starts = readChoices<"systems", () => Start[]>(values, "systems", {
-  embedded: () => releasesOf(startEmbedded, "package", "older-package"),
-  http: () => releasesOf(startOverHttp, "binary", "older"),
-  postgres: () => [startNodePostgres],
+  "embedded": embedded,
+  "embedded-secret": () => withSecret(embedded()),
+  "http": http,
+  "http-secret": () => withSecret(http()),
+  "postgres": () => [startNodePostgres],
 }).flatMap(([name, releases]) =>
   releases().map((start, at) => ({ name: at === 0 ? name : `older ${name}`, start }))
 );
@@ -114,7 +124,7 @@ await installPrograms(folder);
 const systems = new Map<string, DrizzleSystem>();
 try {
   for (const { name, start } of starts) {
-    const system = await start({ folder, runtime: values.runtime, concurrency });
+    const system = await start({ folder, runtime: values.runtime, concurrency, isSecured: false });
     systems.set(name, system);
     await system.run(null, {});
   }

@@ -82,7 +82,8 @@ function round(value: number): number {
 
 export async function runLoad(cluster: Cluster, plan: LoadPlan): Promise<LoadResult> {
   const command = cluster.loadCommand(plan);
-  const client = new OwnProcess({ command, environment: cleanEnvironment() });
+  const environment = { ...cleanEnvironment(), ...cluster.clientVariables };
+  const client = new OwnProcess({ command, environment });
   const [first, last] = await sample(cluster, { client, warmUpMs: plan.warmUpMs });
   const { code } = await client.ended;
   const stderr = Buffer.concat(client.output.stderr).toString();

@@ -14,16 +14,29 @@ import { repositoryRoot, toolsPath } from "./repository.ts";
 
 const cli = join(repositoryRoot, "cli.ts");
 
+/** Only the load generators get the credentials, so the other scenarios cannot connect. */
+function secured(name: string, system: System, security: string): System {
+  return {
+    ...system,
+    name,
+    scenarios: ["put", "get"],
+    describe: () => `${system.describe()}, ${security}`,
+    create: (options) => system.create({ ...options, isSecured: true }),
+  };
+}
+
 /** The first system is the baseline for ratios. */
 export const systems: readonly System[] = [
   raftSystem("raft"),
   raftSystem("node", ["node", "--import", "tsx", cli]),
   raftSystem("deno", [join(toolsPath, "deno"), "run", "-A", cli]),
   raftSystem("bun", [join(toolsPath, "bun"), cli]),
+  secured("raft-secret", raftSystem("raft"), "with a cluster secret"),
   raftByApiSystem,
   raftByEtcdSystem,
   raftByClientv3System,
   etcdSystem,
+  secured("etcd-tls", etcdSystem, "with mutual TLS"),
   etcdByClientv3System,
   etcdByJsonSystem,
   hashicorpSystem,

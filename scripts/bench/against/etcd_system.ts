@@ -11,6 +11,7 @@ import {
   type System,
   type WatchConnection,
 } from "../cluster.ts";
+import { etcdCertificates } from "../credentials.ts";
 import type { LoadPlan } from "../load_plan.ts";
 import type { KeyValueConnection } from "../own_load.ts";
 import { probeInTurn } from "../probe_in_turn.ts";
@@ -22,9 +23,6 @@ import { EtcdWatcher } from "./etcd_watcher.ts";
 const STATUS_TIMEOUT_MS = 500;
 const QUOTA_BYTES = 8 * 1024 ** 3;
 const SNAPSHOT_COUNT_NEVER = 1_000_000_000;
-
-const certificates = tlsOption.tls?.directory;
-const SCHEME = certificates === undefined ? "http" : "https";
 
 /** A status response of etcd's JSON gateway, which encodes 64-bit numbers as strings. */
 interface EtcdStatus {
@@ -38,26 +36,39 @@ class EtcdCluster extends Cluster {
   readonly #peerPorts: readonly number[];
   /** Plain HTTP ports for status requests, even if clients use TLS. */
   readonly #statusPorts: readonly number[];
+  /** The directory of the certificates. Undefined without TLS. */
+  readonly #certificates: string | undefined;
 
-  constructor(options: ClusterOptions, ports: readonly number[]) {
+  constructor(
+    options: ClusterOptions,
+    ports: readonly number[],
+    certificates: string | undefined = tlsOption.tls?.directory,
+  ) {
     const nodes = nodeCountOf(options);
     super(options, ports.slice(0, nodes).map((port) => `127.0.0.1:${port}`));
     this.#peerPorts = ports.slice(nodes, 2 * nodes);
     this.#statusPorts = ports.slice(2 * nodes);
+    this.#certificates = certificates;
+  }
+
+  override get clientVariables(): Readonly<Record<string, string>> {
+    return this.#certificates === undefined ? {} : { RAFT_TLS_DIR: this.#certificates };
   }
 
   protected override nodeCommand(position: number): readonly string[] {
     const { heartbeatMs, electionTimeoutMs, compaction } = this.options;
     const { address, dataPath } = this.nodes[position]!;
-    const peers = this.#peerPorts.map((port) => `${SCHEME}://127.0.0.1:${port}`);
+    const certificates = this.#certificates;
+    const scheme = certificates === undefined ? "http" : "https";
+    const peers = this.#peerPorts.map((port) => `${scheme}://127.0.0.1:${port}`);
     const cluster = peers.map((peer, other) => `n${other + 1}=${peer}`).join(",");
     return [
       ...["etcd", "--name", `n${position + 1}`, "--data-dir", dataPath],
       ...["--listen-peer-urls", peers[position]!],
       ...["--initial-advertise-peer-urls", peers[position]!],
       "--listen-client-urls",
-      `${SCHEME}://${address},http://127.0.0.1:${this.#statusPorts[position]}`,
-      ...["--advertise-client-urls", `${SCHEME}://${address}`],
+      `${scheme}://${address},http://127.0.0.1:${this.#statusPorts[position]}`,
+      ...["--advertise-client-urls", `${scheme}://${address}`],
       ...(certificates === undefined ? [] : tlsFlags(certificates)),
       ...["--initial-cluster", cluster, "--initial-cluster-state", "new"],
       ...["--heartbeat-interval", String(heartbeatMs)],
@@ -152,8 +163,10 @@ export const etcdSystem: System = {
   },
   readsAtFollowers: true,
   hasWatches: true,
-  create: async (options) =>
-    new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options))),
+  create: async (options) => {
+    const certificates = options.isSecured ? await etcdCertificates() : undefined;
+    return new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options)), certificates);
+  },
 };
 
 export const etcdByJsonSystem: System = {

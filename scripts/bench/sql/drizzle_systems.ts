@@ -9,8 +9,11 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { RaftClient } from "../../../mod.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
+import { createCluster } from "../against/raft_system.ts";
+import type { ClusterNode } from "../cluster.ts";
+import { type HttpCredentials, httpCredentials, secretFile } from "../credentials.ts";
 import { LoadProcess } from "../load_process.ts";
-import { startPostgres, startSqlCluster } from "./sql_systems.ts";
+import { startPostgres } from "./sql_systems.ts";
 import type { Contender } from "./warm_rounds.ts";
 
 /** PostgreSQL runs every load on its primary, with its default consistency. */
@@ -45,14 +48,22 @@ export interface Setup {
   readonly runtime: string;
   /** The size of PostgreSQL's pool, and the libSQL client's limit on requests in flight. */
   readonly concurrency: number;
+  /** If true, the nodes have a cluster secret. PostgreSQL never uses TLS. */
+  readonly isSecured: boolean;
+}
+
+interface ApplicationOptions extends Partial<HttpCredentials> {
+  readonly isPostgres?: boolean;
+  readonly embedded?: { readonly packageUrl: URL; readonly options: object };
 }
 
 function startApplication(
   { folder, runtime, concurrency }: Setup,
-  options: { isPostgres?: boolean; embedded?: { packageUrl: URL; options: object } },
+  { caFile, ...options }: ApplicationOptions,
 ): Promise<LoadProcess<Order>> {
   const script = pathToFileURL(join(folder, "drizzle_application.mjs"));
-  return LoadProcess.start(script, { ...options, concurrency }, runtime);
+  const variables = caFile === undefined ? {} : { NODE_EXTRA_CA_CERTS: caFile };
+  return LoadProcess.start(script, { ...options, concurrency }, runtime, variables);
 }
 
 /** `tarball` is a file from `npm pack`. */
@@ -62,6 +73,7 @@ export async function startEmbedded(setup: Setup, tarball: string): Promise<Driz
   const packageUrl = pathToFileURL(join(folder, "package"));
   const endpoints = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
   const peers = endpoints.map((address, at) => ({ id: at + 1, address }));
+  const security = setup.isSecured ? { tls: { secretFile: secretFile() } } : {};
   const applications = await Promise.all(peers.map(({ id, address }) => {
     const options = {
       nodeId: id,
@@ -69,10 +81,11 @@ export async function startEmbedded(setup: Setup, tarball: string): Promise<Driz
       dataPath: join(folder, `${id}`),
       formation: { kind: "peers", peers },
       leaseReads: true,
+      ...security,
     };
     return startApplication(setup, { embedded: { packageUrl, options } });
   }));
-  const client = new RaftClient({ endpoints, timeoutMs: 60_000 });
+  const client = new RaftClient({ endpoints, timeoutMs: 60_000, ...security });
   const leaderFirst = async (): Promise<LoadProcess<Order>[]> => {
     const leader = applications[(await client.leader()).id - 1]!;
     return [leader, ...applications.filter((one) => one !== leader)];
@@ -91,20 +104,31 @@ export async function startEmbedded(setup: Setup, tarball: string): Promise<Driz
 }
 
 export async function startOverHttp(setup: Setup, binary: string): Promise<DrizzleSystem> {
-  const cluster = await startSqlCluster(binary, ["--lease-reads"]);
-  const application = await startApplication(setup, {});
+  const { isSecured } = setup;
+  const addresses = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const folder = mkdtempSync(join(setup.folder, "http-"));
+  const cluster = await createCluster(
+    { folder, heartbeatMs: 100, electionTimeoutMs: 1_000, compaction: true, isSecured },
+    [binary],
+    { startFlags: (at) => ["--store", "sql", "--lease-reads", "--api", addresses[at]!] },
+  );
+  await cluster.start();
+  const access = isSecured ? httpCredentials() : undefined;
+  const application = await startApplication(setup, { ...access });
+  const leaderFirst = async (): Promise<ClusterNode[]> => {
+    const leader = await cluster.leader();
+    return [leader, ...cluster.nodes.filter((node) => node !== leader)];
+  };
   return {
     applicationPid: application.pid,
-    pids: async () => {
-      const leader = await cluster.leader();
-      return [leader, ...cluster.base.others(leader)].map((node) => node.process.pid);
-    },
+    pids: async () => (await leaderFirst()).map(({ pid }) => pid),
     run: async (load, { isAtFollower, consistency }) => {
-      const node = await (isAtFollower ? cluster.follower() : cluster.leader());
-      const url = cluster.urlOf(node) + (consistency ? `/${consistency}/` : "");
+      const node = (await leaderFirst())[isAtFollower ? 1 : 0]!;
+      const origin = `${isSecured ? "https" : "http"}://${addresses[cluster.nodes.indexOf(node)]}`;
+      const url = origin + (consistency ? `/${consistency}/` : "");
       return await application.request({ connection: { url }, load });
     },
-    stop: () => application.stop().then(() => cluster.base.dispose()),
+    stop: () => application.stop().then(() => cluster.dispose()),
   };
 }
 

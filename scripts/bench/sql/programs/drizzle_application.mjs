@@ -17,7 +17,7 @@ const USERS = 1_000;
 const POSTS_PER_USER = 20;
 const BODY = "x".repeat(100);
 
-const { isPostgres, embedded, concurrency } = JSON.parse(process.argv[2]);
+const { isPostgres, embedded, concurrency, authToken } = JSON.parse(process.argv[2]);
 
 const { integer, text } = isPostgres ? pgCore : sqliteCore;
 const table = isPostgres ? pgCore.pgTable : sqliteCore.sqliteTable;
@@ -73,7 +73,8 @@ function connect(url, consistency) {
     const options = { connectionString: url, max: concurrency, idleTimeoutMillis: 0 };
     return drizzlePostgres(new pg.Pool(options));
   }
-  return drizzleLibsql(createClient({ url, concurrency, fetch: fetchOf?.(consistency) }));
+  const options = { url, concurrency, authToken, fetch: fetchOf?.(consistency) };
+  return drizzleLibsql(createClient(options));
 }
 
 function databaseOf({ url, consistency }) {
