@@ -3,7 +3,7 @@
  *
  * Listening uses Bun's native API, which needs 10 to 15% less CPU time per message than node:net.
  * Connecting uses node:net, because the native API cannot cancel a connection attempt. The native
- * socket of a plaintext connection is then taken over from node:net. CLI commands connect with the
+ * socket is then taken over from node:net, or after the handshake from node:tls. CLI commands connect with the
  * native API (see bun_dial.ts).
  *
  * The Bun APIs are declared locally, so that the code type-checks on the other runtimes.
@@ -18,14 +18,15 @@ import type {
   Listener,
   ListenOptions,
   Network,
+  PeerCertificate,
   Routes,
 } from "../runtime.ts";
 import { dialSocket, examineTls, SocketNetwork, toListenError } from "../shared/socket_network.ts";
-import { SocketStream } from "../shared/network/socket_stream.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
 import { nativeDialer } from "./bun_dial.ts";
 import { createBunLookUp } from "./bun_look_up.ts";
 import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
+import { BunTlsStream } from "./bun_tls_stream.ts";
 import type { UserCheck } from "./peer_user.ts";
 
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
@@ -38,11 +39,12 @@ interface WrappedSocket {
   readonly _handle?: BunSocket & { reload?(options: { readonly socket: BunSocketHandler }): void };
 }
 
-function wrapDialedSocket(socket: net.Socket): ByteStream {
+function takeOverSocket(socket: net.Socket, certificate?: PeerCertificate): ByteStream | null {
   const own = (socket as WrappedSocket)._handle;
-  if (!isTested || own?.reload === undefined) return new SocketStream(socket);
+  if (!isTested || own?.reload === undefined) return null;
   own.reload({ socket: socketHandler(() => {}) });
-  return new BunStream(own, { isDialed: true });
+  if (certificate === undefined) return new BunStream(own, { isDialed: true });
+  return new BunTlsStream(own, { certificate, isDialed: true });
 }
 
 export class BunNetwork implements Network {
@@ -52,7 +54,7 @@ export class BunNetwork implements Network {
 
   /** Set `exitsExplicitly` only if the process does not wait for its event loop to become empty. */
   constructor({ exitsExplicitly = false } = {}) {
-    const dial = (options: ConnectOptions) => dialSocket(options, wrapDialedSocket);
+    const dial = (options: ConnectOptions) => dialSocket(options, takeOverSocket);
     const isNative = exitsExplicitly && isTested;
     this.#socketNetwork = new SocketNetwork(lookUp, isNative ? nativeDialer(dial) : dial);
     this.routes = this.#socketNetwork.routes;

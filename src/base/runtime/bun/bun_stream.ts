@@ -69,7 +69,8 @@ export class BunStream implements ByteStream, BunSocketEvents {
     queueMicrotask(() => {
       this.#handler = handler;
       this.resume();
-      for (const chunk of this.#chunksBeforeStart.splice(0)) this.received(chunk);
+      // Bypass `received`, in which a subclass may queue these chunks behind later events.
+      for (const chunk of this.#chunksBeforeStart.splice(0)) this.#deliver(chunk);
       if (this.#closeResult !== null) this.#reportClosed(this.#closeResult.error);
       else if (this.#hasRemoteEnded) this.#onRemoteEnd();
     });
@@ -117,6 +118,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   received(chunk: Uint8Array): void {
+    this.#deliver(chunk);
+  }
+
+  #deliver(chunk: Uint8Array): void {
     if (this.#isClosing || this.#isCloseReported) {
       if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
       return;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Server, Socket } from "node:net";
+import type { Server } from "node:net";
 import { setImmediate } from "node:timers";
 import { joinAddress } from "../../address.ts";
 import { net } from "../lazy_builtins.ts";
@@ -26,7 +26,7 @@ import { connectErrorPrefix, superviseAttempt } from "./network/connection_attem
 import { ipFamily } from "./network/ip_family.ts";
 import { type DialAddress, NameDialer } from "./network/name_dialer.ts";
 import { NameResolver } from "./network/name_resolver.ts";
-import { type ConnectingSocket, SocketStream } from "./network/socket_stream.ts";
+import { type ConnectingSocket, SocketStream, type TakeOver } from "./network/socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { type LookUp, lookUpBySystem } from "./network/system_look_up.ts";
 import { openFilesMax } from "./system_machine.ts";
@@ -34,8 +34,6 @@ import { systemRoutes } from "./network/system_routes.ts";
 import type { TlsAcceptor } from "./tls/tls.ts";
 
 const BACKLOG = 511;
-
-type StreamOf = (socket: Socket) => ByteStream;
 
 export class SocketNetwork implements Network {
   readonly #nameDialer: NameDialer;
@@ -106,10 +104,10 @@ function stopListening(server: Server): Promise<void> {
 
 export async function dialSocket(
   options: ConnectOptions,
-  streamOf: StreamOf = (socket) => new SocketStream(socket),
+  takeOver: TakeOver = () => null,
 ): Promise<ByteStream> {
   const what = connectErrorPrefix(options);
-  const dial = await createDialer(options, streamOf).catch((error) => {
+  const dial = await createDialer(options, takeOver).catch((error) => {
     throw networkError(what, error);
   });
   return await superviseAttempt(options, (outcome) => {
@@ -135,13 +133,16 @@ export async function dialSocket(
 /** The TLS code is loaded lazily, because loading it slows down CLI startup. */
 async function createDialer(
   { tls, ...options }: ConnectOptions,
-  streamOf: StreamOf,
+  takeOver: TakeOver,
 ): Promise<() => ConnectingSocket> {
-  if (tls !== undefined) return (await import("./tls/tls.ts")).tlsDialler({ ...options, tls });
+  if (tls !== undefined) {
+    return (await import("./tls/tls.ts")).tlsDialler({ ...options, tls }, takeOver);
+  }
   const { host, port } = options;
   return () => {
     const socket = net.connect({ host, port, noDelay: true });
-    return { socket, connectEvent: "connect", createStream: () => streamOf(socket) };
+    const createStream = (): ByteStream => takeOver(socket) ?? new SocketStream(socket);
+    return { socket, connectEvent: "connect", createStream };
   };
 }
 

@@ -92,6 +92,29 @@ describe("BunStream", () => {
     },
   );
 
+  it("handles dialed TLS connections, and keeps early data in order", { skip }, async () => {
+    const authority = await TestAuthority.create();
+    const own = await authority.issue({ name: "node-1", isForServers: true, hosts: [HOST] });
+    const server = tls.createServer({ cert: own.certificate, key: own.key });
+    await once(server.listen(0, HOST), "listening");
+    const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
+    const accepted = once(server, "secureConnection");
+    const { network } = await detectRuntime();
+    const stream = await network.connect({ ...to, tls: own, timeoutMs: 60_000 });
+    assert.ok(stream instanceof BunStream);
+    assert.equal(stream.certificate?.commonName, "node-1");
+    const [socket] = await accepted as [tls.TLSSocket];
+    // The first record pauses the stream, but Bun still delivers those that it has decrypted.
+    stream.received(Uint8Array.of(1));
+    stream.received(Uint8Array.of(2));
+    socket.end(Uint8Array.of(3));
+    const received: number[] = [];
+    const data = (chunk: Uint8Array): void => void received.push(...chunk);
+    assert.equal(await new Promise((closed) => stream.start({ data, closed })), null);
+    assert.deepEqual(received, [1, 2, 3]);
+    await once(server.close(), "close");
+  });
+
   it("sends no reset if destroyed right after connecting", { skip }, async () => {
     const server = net.createServer();
     await once(server.listen(0, HOST), "listening");
@@ -109,7 +132,9 @@ describe("BunStream", () => {
   });
 
   it("frees its unsent data when the connection ends", { skip }, async () => {
-    const server = net.createServer((socket) => socket.once("data", () => socket.resetAndDestroy()));
+    const server = net.createServer((socket) =>
+      socket.once("data", () => socket.resetAndDestroy())
+    );
     await once(server.listen(0, HOST), "listening");
     const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
     const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });

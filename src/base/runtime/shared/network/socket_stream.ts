@@ -36,6 +36,12 @@ export interface ConnectingSocket {
   readonly createStream: () => ByteStream;
 }
 
+/**
+ * Returns a faster stream over the runtime's native socket, or null if that is unavailable. A TLS
+ * socket comes with the verified certificate of its peer.
+ */
+export type TakeOver = (socket: net.Socket, certificate?: PeerCertificate) => ByteStream | null;
+
 export interface SocketStreamOptions {
   readonly certificate?: PeerCertificate | null;
   /** True if inbound. Only inbound connections can be half-closed, and are monitored for stalls. */

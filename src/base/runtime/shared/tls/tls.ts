@@ -34,6 +34,7 @@ import {
   type ConnectingSocket,
   SocketStream,
   type SocketStreamOptions,
+  type TakeOver,
 } from "../network/socket_stream.ts";
 import { networkError } from "../system_error.ts";
 import { readTlsFacts, readTrust } from "./tls_facts.ts";
@@ -209,6 +210,7 @@ export class TlsAcceptor {
  */
 export function tlsDialler(
   options: ConnectOptions & { readonly tls: TlsOptions },
+  takeOver: TakeOver,
 ): () => ConnectingSocket {
   const { host, port, refusal } = options;
   // SNI and certificates do not include the final dot.
@@ -226,7 +228,9 @@ export function tlsDialler(
     const socket = tls.connect(secure);
     const createStream = (): ByteStream => {
       const result = verifySocketPeer(socket, { ...trust, side: "listener", host: serverName });
-      if (!isFailure(result)) return new EncryptedStream(socket, { certificate: result });
+      if (!isFailure(result)) {
+        return takeOver(socket, result) ?? new EncryptedStream(socket, { certificate: result });
+      }
       const { code, reason, reasonCode } = result;
       const stream = new SocketStream(socket);
       stream.start({ data: () => {}, closed: () => {} });
