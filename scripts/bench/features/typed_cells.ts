@@ -17,6 +17,13 @@ interface TypedTarget extends RaftTarget {
   readonly typed: ReturnType<typeof definition.client>;
 }
 
+interface TypedOptions {
+  readonly items?: number;
+  /** The number of timers that are not due. */
+  readonly timers?: number;
+  readonly hasPage?: boolean;
+}
+
 function inBatches(
   size: number,
   send: (batch: { first: number; count: number }) => Promise<unknown>,
@@ -27,10 +34,9 @@ function inBatches(
   });
 }
 
-/** Starts a cluster with this many items, and this many timers that are not due. */
 export async function startTyped(
   testbed: Testbed,
-  { items = 0, timers = 0, hasPage = false },
+  { items = 0, timers = 0, hasPage = false }: TypedOptions,
 ): Promise<TypedTarget> {
   const flags = ["--state-machine", MODULE_PATH];
   const target = await testbed.startRaft({ port: "--api", flags, hasPage });
