@@ -155,7 +155,9 @@ class TransactionExecution {
       if (succeeded) succeeded = yield* evaluateCompare(this.#data.table, compare);
     }
     const steps: TransactionPlan["steps"][number][] = [];
-    for (const step of succeeded ? then : otherwise) steps.push(yield* this.#planStep(step));
+    for (const step of succeeded ? then : otherwise) {
+      steps.push(isUnconditionalPut(step) ? step : yield* this.#planStep(step));
+    }
     return { type: "transaction", succeeded, steps };
   }
 
@@ -270,11 +272,16 @@ class TransactionExecution {
   /** No step can fail, because `plan` has checked them all. */
   *execute({ type, succeeded, steps }: TransactionPlan): LongWork<KvTransactionResult> {
     const results: KvOperationResult[] = [];
-    for (const step of steps) results.push(yield* this.#executeStep(step));
+    for (const step of steps) {
+      // A put is never long, and a generator would add much to its cost.
+      results.push(step.type === "put" ? this.#put(step) : yield* this.#executeStep(step));
+    }
     return { type, revision: this.#revision, succeeded, results };
   }
 
-  *#executeStep(step: TransactionPlan["steps"][number]): LongWork<KvOperationResult> {
+  *#executeStep(
+    step: Exclude<TransactionPlan["steps"][number], KvPutOperation>,
+  ): LongWork<KvOperationResult> {
     switch (step.type) {
       case "transaction":
         return yield* this.execute(step);
@@ -282,8 +289,6 @@ class TransactionExecution {
         return step.result;
       case "range":
         return yield* this.#read(step);
-      case "put":
-        return this.#put(step);
       case "delete":
         return yield* this.#delete(step);
       default:
@@ -331,6 +336,12 @@ class TransactionExecution {
     const count = yield* deleteKeys(this.#data, keys, revision);
     return { type: "delete", revision, count, previous };
   }
+}
+
+/** True if the step is a put that cannot be rejected, so that it needs no planning. */
+function isUnconditionalPut(step: KvOperation): step is KvPutOperation {
+  return step.type === "put" && step.lifetime === undefined && !step.keepValue && !step.keepLease &&
+    !step.returnPrevious;
 }
 
 /**

@@ -11,6 +11,7 @@
 import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../base/limits.ts";
 import type { KvKeys, KvOperation, KvTransaction } from "../../core/wire/messages/kv_messages.ts";
 import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+import { HASH_SEED, hashKey } from "../../core/state_machine/content_hash.ts";
 import { isOneKey } from "../../client/key_value/key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
 
@@ -30,9 +31,28 @@ export function transactionFault(transaction: KvTransaction): string | null {
     "only once";
 }
 
-export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
-  const key = addWrites([transaction], new WriteSet());
-  return key === null ? null : fromByteString(key);
+export function findRepeatedKey({ then, else: otherwise }: KvTransaction): Uint8Array | null {
+  for (const branch of [then, otherwise]) {
+    const key = mayRepeatKey(branch) ? addWrites(branch, new WriteSet()) : null;
+    if (key !== null) return fromByteString(key);
+  }
+  return null;
+}
+
+/**
+ * False if the steps only read, or put keys with different hashes. This is several times faster than
+ * the exact check, which creates a string for each key.
+ */
+function mayRepeatKey(steps: readonly KvOperation[]): boolean {
+  const hashes = new Set<number>();
+  for (const step of steps) {
+    if (step.type === "range") continue;
+    if (step.type !== "put") return true;
+    const hash = hashKey(HASH_SEED, step.key);
+    if (hashes.has(hash)) return true;
+    hashes.add(hash);
+  }
+  return false;
 }
 
 function countComparesAndSteps({ compares, then, else: otherwise }: KvTransaction): number {

@@ -14,9 +14,11 @@ import {
   kvCompareLayout,
   kvEntryLayout,
   kvOperationLayout,
+  kvOperationPutLayout,
   kvOperationResultLayout,
   kvRangeLayout,
 } from "../format/generated/layouts.ts";
+import { Operation_Which } from "../format/generated/tags.ts";
 import {
   bool,
   choice,
@@ -36,6 +38,7 @@ import {
   structField,
   uint32,
   unionCodec,
+  unionTagField,
 } from "../format/struct_codec.ts";
 import type {
   KvCompare,
@@ -190,8 +193,40 @@ const OPERATION = unionCodec<Exclude<KvOperation, KvTransaction> | FlatTransacti
   },
 );
 
+const putField = <Value>(name: string, encoding: FieldEncoding<Value>): Field<Value> =>
+  structField(kvOperationPutLayout, name, encoding);
+const putKey = putField("key", data);
+const putValue = putField("value", data);
+const putReturnsPrevious = putField("returnPrevious", bool);
+const putKeepsValue = putField("keepValue", bool);
+const putKeepsLease = putField("keepLease", bool);
+const putLifetime = putField("lifetime", lifetime);
+const operationTag = unionTagField(kvOperationLayout);
+
+/**
+ * Like `OPERATION`, but builds a put as an object literal. Every node reads every put, and a field
+ * table needs several times as long to build an object.
+ */
+const STEP: typeof OPERATION = {
+  ...OPERATION,
+  read: (operation) => {
+    if (operationTag.read(operation) !== Operation_Which.PUT) return OPERATION.read(operation);
+    const fields = operation.struct(0);
+    const put: KvPutOperation = {
+      type: "put",
+      key: putKey.read(fields),
+      value: putValue.read(fields),
+      returnPrevious: putReturnsPrevious.read(fields),
+      keepValue: putKeepsValue.read(fields),
+      keepLease: putKeepsLease.read(fields),
+    };
+    const lifetime = putLifetime.read(fields);
+    return lifetime === undefined ? put : { ...put, lifetime };
+  },
+};
+
 export const transaction: FieldEncoding<Omit<KvTransaction, "type">> = converted(
-  group({ compares: list(COMPARE), operations: list(OPERATION) }),
+  group({ compares: list(COMPARE), operations: list(STEP) }),
   ({ compares, operations }): Omit<KvTransaction, "type"> => {
     const steps = new ListCursor(operations);
     const conditions = new ListCursor(compares);
