@@ -36,6 +36,8 @@ const TWO_POW_63 = 9223372036854775808;
 const SCRATCH_BYTES = 16 * 1024;
 /** The largest scratch buffer that is kept. It fits one page of a range response with overhead. */
 const SCRATCH_BYTES_MAX = 2 * LIST_BYTES_MAX;
+/** From this size, a copy in newly allocated memory costs more than another chunk. */
+const SHARED_BYTES_MIN = 1024;
 const NO_BYTES = new Uint8Array(0);
 /** The shared default of all repeated fields. The decoder replaces it on the first item. */
 const NO_ITEMS: readonly unknown[] = Object.freeze([]);
@@ -84,16 +86,20 @@ export function decodeMessage<Value>(type: MessageType<Value>, bytes: Uint8Array
 }
 
 export function encodeMessage<Value>(type: MessageType<Value>, value: Sendable<Value>): Uint8Array {
-  const chunks = encodeChunks(type, value);
+  const chunks = encodeChunks(type, value, Infinity);
   return chunks.length === 1 ? chunks[0]! : joinBytes(chunks);
 }
 
-/** Encodes a message as one or more chunks, without copying those of {@linkcode EncodedItems}. */
+/**
+ * Encodes a message as one or more chunks. Those of {@linkcode EncodedItems} and bytes fields of at
+ * least `sharedBytesMin` are not copied, so they must not change afterwards.
+ */
 export function encodeChunks<Value>(
   type: MessageType<Value>,
   value: Sendable<Value>,
+  sharedBytesMin: number = SHARED_BYTES_MIN,
 ): readonly Uint8Array[] {
-  const writer = new Writer();
+  const writer = new Writer(sharedBytesMin);
   writer.message(cachedCodecPlan(type), value as Values);
   return writer.take();
 }
@@ -358,6 +364,11 @@ class Writer {
   /** The finished chunks, in reverse order. */
   readonly #chunks: Uint8Array[] = [];
   #chunkBytes = 0;
+  readonly #sharedBytesMin: number;
+
+  constructor(sharedBytesMin: number) {
+    this.#sharedBytesMin = sharedBytesMin;
+  }
 
   take(): readonly Uint8Array[] {
     if (this.#chunks.length === 0) return [this.#copyWrittenBytes()];
@@ -444,8 +455,11 @@ class Writer {
   }
 
   #delimitedBytes(bytes: Uint8Array): void {
-    this.#reserve(bytes.length);
-    this.#bytes.set(bytes, this.#offset);
+    if (bytes.length >= this.#sharedBytesMin) this.#prependChunks([bytes]);
+    else {
+      this.#reserve(bytes.length);
+      this.#bytes.set(bytes, this.#offset);
+    }
     this.#writeNumber(bytes.length);
   }
 

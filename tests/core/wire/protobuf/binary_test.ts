@@ -17,7 +17,11 @@ import {
 } from "../../../../src/core/wire/etcd/key_value_messages.ts";
 import { LeaseGrantRequest } from "../../../../src/core/wire/etcd/lease_messages.ts";
 import { WatchCreateRequest, WatchRequest } from "../../../../src/core/wire/etcd/watch_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
+import {
+  decodeMessage,
+  encodeChunks,
+  encodeMessage,
+} from "../../../../src/core/wire/protobuf/binary.ts";
 import { EncodedItems } from "../../../../src/core/wire/protobuf/encoded_items.ts";
 import { jsonChunks, toJson } from "../../../../src/core/wire/protobuf/json.ts";
 import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
@@ -30,6 +34,15 @@ function refuses(type: Parameters<typeof decodeMessage>[0], hex: string, why: Re
 }
 
 describe("protobuf binary", () => {
+  it("shares large values between a message and its chunks", () => {
+    const value = new Uint8Array(20_000).fill(7);
+    const key = Uint8Array.of(1);
+    const response = { kvs: [{ key, value, lease: 5n }, { key, value: key }, { key, value }] };
+    const chunks = encodeChunks(RangeResponse, response);
+    assert.equal(chunks.filter((chunk) => chunk === value).length, 2);
+    assert.equal(chunks.map(hexOf).join(""), hexOf(encodeMessage(RangeResponse, response)));
+  });
+
   it("reads and writes the same bytes as Google's implementation", () => {
     for (const { type, hex } of etcdSamples) {
       assert.equal(hexOf(encodeMessage(type, decodeMessage(type, bytesOfHex(hex)) as never)), hex);

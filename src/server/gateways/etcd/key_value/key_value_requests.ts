@@ -176,7 +176,7 @@ export function etcdKeyValue(entry: KvEntry, leaseIds: LeaseIds): KeyValue {
 }
 
 export interface FoundRange extends KvRangeResult {
-  /** All keys of a range that spans several pages. If this field is set, `entries` is empty. */
+  /** All keys of a long range. If this field is set, `entries` is empty. */
   readonly encoded?: EncodedItems<KeyValue>;
 }
 

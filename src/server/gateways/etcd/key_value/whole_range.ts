@@ -1,8 +1,8 @@
 /**
  * Reads all pages of a range. The key-value store returns at most 1,000 keys or 1 MiB per query,
  * but etcd returns the whole range in one response. This module reads the remaining pages at the
- * same revision. Each page is encoded before the next is read, so that memory holds only the
- * encoded response. Other requests can run between pages.
+ * same revision. Each page of a long range is encoded before the next is read, so that memory holds
+ * only the encoded response. Other requests can run between pages.
  *
  * @module
  */
@@ -81,6 +81,14 @@ async function readRest(
   if (isSorted) {
     const wanted = { ...range, revision };
     return await read(wanted, async () => {
+      // The response can share the values of these few entries, which saves a copy of them.
+      if (limit > 0 && limit <= LIST_ITEMS_MAX) {
+        const entries = [...first.entries];
+        const more = await readPages(client, wanted, { first, mustNotYield }, (page) => {
+          entries.push(...page);
+        });
+        return { ...first, entries, more };
+      }
       const chunks = [encodeKeys(client.node, first.entries)];
       const more = await readPages(client, wanted, { first, mustNotYield }, (page) => {
         chunks.push(encodeKeys(client.node, page));

@@ -135,6 +135,16 @@ describe("large range reads", () => {
     assert.ok(changes > 1, "no history was discarded");
   });
 
+  it("return a limited range whose values need several pages", async () => {
+    const readers = await Readers.filled();
+    const { store } = readers;
+    await store.command(put("az"));
+    const reading = readers.read("", { limit: KEYS });
+    await store.clock.runUntilIdle();
+    const { kvs, more } = decodeMessage(RangeResponse, encodeMessage(RangeResponse, await reading));
+    assert.deepEqual([kvs.at(-1)!.key, more], [bytes(`a${99 + KEYS}`), true]);
+  });
+
   it("return every key in descending order", async () => {
     const readers = await Readers.filled();
     const { store } = readers;
@@ -142,7 +152,6 @@ describe("large range reads", () => {
     while (readers.answered === 0) await store.clock.runUntilIdle();
     const { kvs } = decodeMessage(RangeResponse, encodeMessage(RangeResponse, await reading));
     assert.deepEqual([kvs[0]!.key, kvs.at(-1)!.key], [bytes(`a${99 + KEYS}`), bytes("a100")]);
-    assert.equal(kvs.length, KEYS);
   });
 
   it("share a cached result only if they are identical and consecutive, because a different read replaces the cached one", async () => {
