@@ -31,6 +31,7 @@ export const dns = lazyModuleProxy<typeof import("node:dns")>("node:dns");
 export const fs = lazyModuleProxy<typeof import("node:fs")>("node:fs");
 export const net = lazyModuleProxy<typeof import("node:net")>("node:net");
 export const nodeCrypto = lazyModuleProxy<typeof import("node:crypto")>("node:crypto");
+export const nodeTls = lazyModuleProxy<typeof import("node:tls")>("node:tls");
 export const os = lazyModuleProxy<typeof import("node:os")>("node:os");
 export const paths = lazyModuleProxy<typeof import("node:path")>("node:path");
 export const util = lazyModuleProxy<typeof import("node:util")>("node:util");

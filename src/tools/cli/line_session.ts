@@ -523,6 +523,11 @@ export class LineSession {
     return this.#dialingRuntime;
   }
 
+  async #dialingRuntimeWithFiles(): Promise<DialingRuntime & Pick<Runtime, "files">> {
+    const { clock, random, network } = await this.#detectDialingRuntime();
+    return { clock, random, network, files: (await this.#detectRuntime()).files };
+  }
+
   #connectCluster(connection: ConnectionSettings): Promise<Cluster> {
     const key = JSON.stringify(connection);
     let cluster = this.#clusters.get(key);
@@ -531,7 +536,7 @@ export class LineSession {
       // Only a client with TLS reads files.
       const detected = connection.tls === undefined
         ? this.#detectDialingRuntime()
-        : this.#detectRuntime();
+        : this.#dialingRuntimeWithFiles();
       cluster = detected.then((runtime) => this.#options.connect({ runtime, ...connection }));
       this.#clusters.set(key, cluster);
     }

@@ -114,6 +114,11 @@ describe("the modules that a command loads", () => {
     assert.deepEqual(matching(paths, /\/(?:system_files|file_lock|owned_folder)\.ts$/), []);
   });
 
+  it("include neither node:net nor node:tls for the TLS handshake of a command", () => {
+    const paths = closureOf(["src/base/runtime/bun/bun_tls_dial.ts"]);
+    assert.deepEqual(matching(paths, /^node:(?:net|tls)$/), []);
+  });
+
   it("do not include the settings of a node for raft get", () => {
     const paths = closureOf([...connected, pathOf("keys_command.ts")]);
     assert.deepEqual(matching(paths, /\/start_settings\.ts$/), []);

@@ -1,5 +1,5 @@
 /**
- * Opens plaintext connections with Bun's native API, for CLI commands. Loading node:net and opening
+ * Opens connections with Bun's native API, for CLI commands. Loading node:net and opening
  * its first socket take about 20 ms, and the native API takes 1 ms.
  *
  * The native API cannot cancel a connection attempt. An abandoned attempt keeps its socket open and
@@ -8,38 +8,78 @@
  *
  * @module
  */
+import type { ByteStream, ConnectOptions, TlsOptions } from "../runtime.ts";
 import type { DialAddress } from "../shared/network/name_dialer.ts";
-import { superviseAttempt } from "../shared/network/connection_attempt.ts";
+import { type AttemptOutcome, superviseAttempt } from "../shared/network/connection_attempt.ts";
 import { type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
+interface SocketSettings {
+  readonly socket: BunSocketHandler;
+  readonly tls?: object;
+}
+
 interface BunConnect {
-  connect(options: {
-    readonly hostname: string;
-    readonly port: number;
-    readonly allowHalfOpen: boolean;
-    readonly socket: BunSocketHandler;
-  }): Promise<unknown>;
+  connect(
+    options: SocketSettings & {
+      readonly hostname: string;
+      readonly port: number;
+      readonly allowHalfOpen: boolean;
+    },
+  ): Promise<unknown>;
 }
 
 /**
- * Returns a function that opens connections with Bun's native sockets. `dialCancelable` is used for
- * TLS, and after the first abandoned attempt.
+ * Returns a function that opens connections with Bun's native sockets. `dialCancelable` is used
+ * after the first abandoned attempt or failed TLS handshake. It also repeats that handshake, because
+ * it reports the cause to both sides.
  */
 export function nativeDialer(dialCancelable: DialAddress): DialAddress {
   const { Bun } = globalThis as unknown as { Bun: BunConnect };
-  let hasAbandoned = false;
-  return (options) => {
-    if (options.tls !== undefined || hasAbandoned) return dialCancelable(options);
-    return superviseAttempt(options, ({ opened, failed }) => {
+  let isNative = true;
+
+  const dial = (
+    options: ConnectOptions,
+    settingsFor: (outcome: AttemptOutcome) => SocketSettings,
+  ): Promise<ByteStream> =>
+    superviseAttempt(options, ({ opened, failed }) => {
       let isAbandoned = false;
-      const socket = socketHandler((socket) => {
-        const stream = new BunStream(socket, { isDialed: true });
-        if (isAbandoned) stream.destroy();
-        else opened(stream);
+      const settings = settingsFor({
+        opened: (stream) => isAbandoned ? stream.destroy() : opened(stream),
+        failed,
       });
       const { host: hostname, port } = options;
-      Bun.connect({ hostname, port, allowHalfOpen: true, socket }).catch(failed);
-      return () => isAbandoned = hasAbandoned = true;
+      Bun.connect({ hostname, port, allowHalfOpen: true, ...settings }).catch(failed);
+      return () => {
+        isAbandoned = true;
+        isNative = false;
+      };
     });
+
+  const dialTls = async (options: ConnectOptions, tls: TlsOptions): Promise<ByteStream> => {
+    const { handshakeSettings } = await import("./bun_tls_dial.ts");
+    let hasHandshakeFailed = false;
+    try {
+      return await dial(
+        options,
+        ({ opened, failed }) =>
+          handshakeSettings(options.host, tls, (stream) => {
+            if (stream !== null) return opened(stream);
+            hasHandshakeFailed = true;
+            failed(new Error("the TLS handshake failed"));
+          }),
+      );
+    } catch (error) {
+      if (!hasHandshakeFailed) throw error;
+      isNative = false;
+      return await dialCancelable(options);
+    }
+  };
+
+  return (options) => {
+    if (!isNative) return dialCancelable(options);
+    if (options.tls !== undefined) return dialTls(options, options.tls);
+    return dial(options, ({ opened }) => ({
+      socket: socketHandler((socket) => opened(new BunStream(socket, { isDialed: true }))),
+    }));
   };
 }

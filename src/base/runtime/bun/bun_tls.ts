@@ -11,7 +11,7 @@ import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, TLS_REQUIRED } from "../shared/tls/opening_stream.ts";
 import type { RawCertificate } from "../shared/tls/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
-import { type SecureOptions, secureOptions } from "../shared/tls/tls.ts";
+import { type SecureOptions, secureOptions } from "../shared/tls/secure_options.ts";
 import { readTrust } from "../shared/tls/tls_facts.ts";
 import { checkHandshake, isFailure, type TrustSettings } from "../shared/tls/tls_reasons.ts";
 import {
@@ -26,7 +26,7 @@ import { BunTlsStream } from "./bun_tls_stream.ts";
 import type { UserCheck } from "./peer_user.ts";
 
 /** TLS 1.3. */
-const MIN_VERSION = 0x0304;
+export const MIN_VERSION = 0x0304;
 
 interface TlsConfig {
   readonly secure: SecureOptions;
@@ -192,7 +192,7 @@ class PendingSocket implements BunSocketEvents {
   }
 }
 
-interface SecureSocket extends BunSocket {
+export interface SecureSocket extends BunSocket {
   /**
    * Returns null or an empty object if the peer presented no certificate. Unlike in node:tls, pass
    * false to get the whole chain.

@@ -4,7 +4,11 @@ import { once } from "node:events";
 import * as net from "node:net";
 import { describe, it } from "node:test";
 import { nativeDialer } from "../../../../src/base/runtime/bun/bun_dial.ts";
-import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
+import { NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
+import { BunNetwork } from "../../../../src/base/runtime/bun/bun_network.ts";
+import { readTlsFacts } from "../../../../src/base/runtime/shared/tls/tls_facts.ts";
+import { needsOpenSsl } from "../../../kit/tools.ts";
+import { makeCertificates } from "../test_certificates.ts";
 import { runningRuntime } from "../real_harness.ts";
 
 const host = "127.0.0.1";
@@ -41,5 +45,47 @@ describe("a native connection attempt", { skip: runningRuntime !== "bun" }, () =
     } finally {
       server.close();
     }
+  });
+});
+
+describe("a native TLS connection", { skip: runningRuntime !== "bun" || needsOpenSsl() }, () => {
+  /** Returns the name of the accepted server, or the code of the error. */
+  async function dialTls(server: TlsOptions | undefined, tls: TlsOptions): Promise<string> {
+    const { port, close } = await new BunNetwork().listen({
+      host,
+      port: 0,
+      ...server && { tls: server },
+      onConnection: (stream) => stream.start({ data: () => stream.close(), closed: () => {} }),
+    });
+    try {
+      const stream = await nativeDialer(cancelable)({ host, port, timeoutMs, tls });
+      stream.destroy();
+      return stream.certificate!.commonName;
+    } catch (error) {
+      return (error as NetworkError).code;
+    } finally {
+      await close();
+    }
+  }
+
+  it("accepts a trusted server by its address, its name or a wildcard", async () => {
+    const [server, wild, client] = makeCertificates(["server", "*.nodes.example", "client"]);
+    assert.equal(await dialTls(server, client!), "server");
+    assert.equal(await dialTls(server, { ...client!, serverName: "server." }), "server");
+    const serverName = "one.nodes.example";
+    assert.equal(await dialTls(wild, { ...client!, serverName }), "*.nodes.example");
+  });
+
+  it("leaves every other server to node:tls, which explains the failure", async () => {
+    const [server, client] = makeCertificates(["server", "client"]) as [TlsOptions, TlsOptions];
+    const [stranger] = makeCertificates(["server"]);
+    const outcomes = [
+      await dialTls(stranger, client),
+      await dialTls(server, { ...client, serverName: "other" }),
+      await dialTls(server, { ...client, serverName: "127.0.0.2" }),
+      await dialTls(server, { ...client, revoked: readTlsFacts(server).own.ids! }),
+      await dialTls(undefined, client),
+    ];
+    assert.deepEqual(outcomes, Array(5).fill("ECANCELABLE"));
   });
 });

@@ -9,7 +9,7 @@ import { type ByteStream, type ConnectOptions, NetworkError } from "../../runtim
 import { networkError } from "../system_error.ts";
 
 /** Only the first call has an effect. */
-interface AttemptOutcome {
+export interface AttemptOutcome {
   opened(stream: ByteStream): void;
   failed(error: unknown): void;
 }

@@ -12,10 +12,7 @@
  *
  * @module
  */
-import { ANY_NODE_HOST, isSecretAuthority } from "../../../secret_names.ts";
-import { commonNameOf } from "./peer_certificate.ts";
 import { Buffer } from "node:buffer";
-import { constants } from "node:crypto";
 import { isIP, type Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import * as tls from "node:tls";
@@ -37,7 +34,8 @@ import {
   type TakeOver,
 } from "../network/socket_stream.ts";
 import { networkError } from "../system_error.ts";
-import { readTlsFacts, readTrust } from "./tls_facts.ts";
+import { expectedHost, secureOptions } from "./secure_options.ts";
+import { readTrust } from "./tls_facts.ts";
 import {
   checkHandshake,
   isFailure,
@@ -45,28 +43,6 @@ import {
   type TlsHandshakeOutcome,
   type TrustSettings,
 } from "./tls_reasons.ts";
-import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
-
-export interface SecureOptions extends TrustAnchors {
-  readonly cert: string;
-  readonly key: string;
-  readonly requestCert: true;
-  /** `checkHandshake` accepts or rejects the peer after the handshake instead. */
-  readonly rejectUnauthorized: false;
-  readonly secureOptions: number;
-}
-
-/**
- * Converts `options` to the options of `node:tls`. Throws if the certificates are unusable. Deno
- * would otherwise fail every handshake silently.
- */
-export function secureOptions(options: TlsOptions): SecureOptions {
-  readTlsFacts(options);
-  const { ca, certificate, key } = options;
-  const policy = { requestCert: true, rejectUnauthorized: false } as const;
-  const own = { cert: certificate, key };
-  return { ...trustAnchors(ca), ...own, ...policy, secureOptions: constants.SSL_OP_NO_TICKET };
-}
 
 const MIN_VERSION = "TLSv1.3";
 
@@ -242,14 +218,9 @@ export function tlsDialler(
   };
 }
 
-/**
- * Returns an error unless the certificate is valid for the dialed host. If a cluster secret has
- * signed it, the name that all nodes share replaces that host, so balancers and published ports
- * work. This is safe, because only the holders of the secret have server certificates from its CA.
- */
+/** Returns an error unless the certificate is valid for the dialed host. */
 function checkServerHost(dialed: string, certificate: tls.PeerCertificate): Error | undefined {
-  const isFromSecret = isSecretAuthority(commonNameOf({ ...certificate.issuer }));
-  return tls.checkServerIdentity(isFromSecret ? ANY_NODE_HOST : dialed, certificate);
+  return tls.checkServerIdentity(expectedHost(dialed, { ...certificate.issuer }), certificate);
 }
 
 function verifySocketPeer(
