@@ -29,13 +29,16 @@ const SHORT_BYTES_MAX = 128;
 /** The slicing-by-8 table. Row N holds the contribution of a byte that N more bytes follow. */
 let table: Int32Array | null = null;
 
+/** Building the table takes longer than all the checksums of a short command. */
+let callsBeforeTable = 100;
+
 /**
  * Computes the CRC-32 of the bytes from `start` to `end`, with a fast path for short ranges. The
  * length of the range must be a multiple of 8 bytes.
  */
 export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed = 0): number {
-  if (end - start > SHORT_BYTES_MAX) return crc32(bytes.subarray(start, end), seed);
-  const rows = table ??= makeCrc32Table();
+  const rows = end - start > SHORT_BYTES_MAX ? null : table ??= makeTableIfWorthwhile();
+  if (rows === null) return crc32(bytes.subarray(start, end), seed);
   let sum = ~seed;
   for (let at = start; at < end; at += 8) {
     sum = rows[1792 + ((sum ^ bytes[at]!) & 255)]! ^
@@ -46,6 +49,12 @@ export function crc32OfWords(bytes: Uint8Array, start: number, end: number, seed
       rows[256 + bytes[at + 6]!]! ^ rows[bytes[at + 7]!]!;
   }
   return ~sum >>> 0;
+}
+
+function makeTableIfWorthwhile(): Int32Array | null {
+  callsBeforeTable -= 1;
+  // Loading node:zlib would take longer than building the table.
+  return callsBeforeTable > 0 && nativeCrc32 !== undefined ? null : makeCrc32Table();
 }
 
 function makeCrc32Table(): Int32Array {

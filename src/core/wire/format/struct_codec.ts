@@ -44,12 +44,24 @@ function allLayoutFields({ fields, unchecked }: BodyLayout): FieldScope {
   return (fields as FieldScope).concat(unchecked);
 }
 
+const scopeIndexes = new WeakMap<FieldScope, ReadonlyMap<string, SchemaField>>();
+
+/** A linear search for each field of a node's status would slow down the start of every command. */
+function fieldsByName(scope: FieldScope): ReadonlyMap<string, SchemaField> {
+  const known = scopeIndexes.get(scope);
+  if (known !== undefined) return known;
+  // The first field of a name wins, so that the fields of a union member hide those outside it.
+  const index = new Map(scope.map((field) => [field.name, field] as const).reverse());
+  scopeIndexes.set(scope, index);
+  return index;
+}
+
 function findSchemaField<Kind extends SchemaField["kind"]>(
   scope: FieldScope,
   name: string,
   kind?: Kind,
 ): SchemaField & { readonly kind: Kind } {
-  const field = scope.find((one) => one.name === name);
+  const field = fieldsByName(scope).get(name);
   const isFound = field !== undefined && (kind === undefined || field.kind === kind);
   assert(isFound, 'the schema has no {} field "{}"', kind ?? "union", name);
   return field as SchemaField & { readonly kind: Kind };
