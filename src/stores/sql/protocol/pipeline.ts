@@ -116,8 +116,8 @@ function stepMightNotRun(step: Json): boolean {
 }
 
 export function hasArguments(statement: Json): boolean {
-  const { args, named_args: namedArgs, plain_args: plainArgs } = statement ?? {};
-  return Boolean(args?.length || namedArgs?.length || plainArgs?.length);
+  const { args, named_args: namedArgs, packed_args: packedArgs } = statement ?? {};
+  return Boolean(args?.length || namedArgs?.length || packedArgs);
 }
 
 /** Classifies the start of the pipeline's first statement. */

@@ -6,6 +6,7 @@
  */
 import { fromBase64 } from "../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import { type PackedValues, unpackValues } from "../protocol/packed_values.ts";
 import { CONDITION_DEPTH_MAX } from "./child_limits.ts";
 
 /** SQL text, or the id of a stored text. */
@@ -128,9 +129,9 @@ function parseStep(json: unknown, condition: Condition | null): Step {
   const fields = expectObject(json, '"stmt"');
   const wantsRows = fields.want_rows ?? true;
   if (typeof wantsRows !== "boolean") throwInvalidField('"want_rows"', "a boolean");
-  const args = fields.plain_args === undefined
+  const args = fields.packed_args === undefined
     ? expectArray(fields.args ?? [], "args").map(parseSqlValue)
-    : expectArray(fields.plain_args, "plain_args").map(parsePlainValue);
+    : parsePackedArguments(fields.packed_args);
   const namedArgs = expectArray(fields.named_args ?? [], "named_args").map((arg) => {
     const { name, value } = expectObject(arg, "A named argument");
     return [expectString(name, "name"), parseSqlValue(value)] as const;
@@ -162,10 +163,14 @@ function parseCondition(
     : throwInvalidField('"step"', "the index of an earlier step");
 }
 
-/** An extension of Hrana for many arguments: text, floats and null need no object. */
-function parsePlainValue(json: unknown): SqlValue {
-  const isPlain = typeof json === "string" || typeof json === "number" || json === null;
-  return isPlain ? json : parseSqlValue(json);
+/** An extension of Hrana for many arguments. Text, floats and null need no object. */
+function parsePackedArguments(json: unknown): SqlValue[] {
+  const { text, parts } = expectObject(json, '"packed_args"');
+  const packed = { text: expectString(text, "text"), parts: expectArray(parts, "parts") };
+  return unpackValues(packed as PackedValues<unknown>).map((value) => {
+    const isPlain = typeof value === "string" || typeof value === "number" || value === null;
+    return isPlain ? value : parseSqlValue(value);
+  });
 }
 
 function parseSqlValue(json: unknown): SqlValue {

@@ -9,11 +9,16 @@
  * @module
  */
 import type { File } from "../../../../base/runtime/runtime.ts";
+import {
+  type PackedValues,
+  packValues,
+  unpackValues,
+} from "../../../../stores/sql/protocol/packed_values.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { splitLines } from "../../terminal.ts";
-import { fieldText } from "./csv_fields.ts";
+import { type CsvField, fieldText } from "./csv_fields.ts";
 import { type CsvOptions, CsvReader, type CsvRow } from "./csv_reader.ts";
 import { InferredType } from "./csv_types.ts";
 import { decodeText } from "./decode_text.ts";
@@ -95,12 +100,19 @@ async function readText(
   });
 }
 
+/** All rows have the same number of fields. */
+interface SavedBatch {
+  readonly lines: readonly number[];
+  readonly fields: PackedValues<CsvField>;
+}
+
 /** Saves each batch of rows as one line of JSON. */
 class BatchWriter {
   rowCount = 0;
   readonly #file: File;
   #position = 0;
-  #batch: CsvRow[] = [];
+  #lines: number[] = [];
+  #fields: CsvField[] = [];
   #textLength = 0;
 
   constructor(file: File) {
@@ -109,22 +121,34 @@ class BatchWriter {
 
   add(row: CsvRow): void {
     this.rowCount += 1;
-    this.#batch.push(row);
-    for (const field of row.fields) this.#textLength += fieldText(field).length;
-    const fieldCount = this.#batch.length * row.fields.length;
-    if (fieldCount >= BATCH_FIELDS || this.#textLength > BATCH_LENGTH) this.flush();
+    this.#lines.push(row.line);
+    for (const field of row.fields) {
+      this.#fields.push(field);
+      this.#textLength += fieldText(field).length;
+    }
+    if (this.#fields.length >= BATCH_FIELDS || this.#textLength > BATCH_LENGTH) this.flush();
   }
 
   flush(): void {
-    if (this.#batch.length === 0) return;
-    const bytes = toBytes(`${JSON.stringify(this.#batch)}\n`);
+    if (this.#lines.length === 0) return;
+    const batch: SavedBatch = { lines: this.#lines, fields: packValues(this.#fields) };
+    const bytes = toBytes(`${JSON.stringify(batch)}\n`);
     this.#file.write([bytes], this.#position);
     this.#position += bytes.length;
-    this.#batch = [];
+    this.#lines = [];
+    this.#fields = [];
     this.#textLength = 0;
   }
 }
 
 async function* readBatches(chunks: AsyncIterable<Uint8Array>): AsyncIterable<CsvRow[]> {
-  for await (const line of splitLines(chunks)) yield JSON.parse(new TextDecoder().decode(line));
+  for await (const json of splitLines(chunks)) {
+    const batch: SavedBatch = JSON.parse(new TextDecoder().decode(json));
+    const fields = unpackValues(batch.fields);
+    const width = fields.length / batch.lines.length;
+    yield batch.lines.map((line, at) => ({
+      line,
+      fields: fields.slice(at * width, (at + 1) * width),
+    }));
+  }
 }

@@ -89,13 +89,17 @@ async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
   return head;
 }
 
+function withNulForSurrogates(text: string): string {
+  return text.isWellFormed() ? text : text.replace(/\p{Surrogate}/gu, "\0");
+}
+
 /** Passes text, or the end of the file, to the parser. Returns its error, if there is one. */
 function writeText(parser: Parser, text: string | null): Promise<unknown> {
   return new Promise((resolve) => {
     // decode_text.ts has turned invalid bytes into lone surrogates. The parser would hide them by
     // substituting a valid character. A NUL survives the parser, so `#requireText` can reject it
     // with the number of its line.
-    if (text !== null) parser.write(text.replace(/\p{Surrogate}/gu, "\0"), resolve);
+    if (text !== null) parser.write(withNulForSurrogates(text), resolve);
     else parser.end(resolve as () => void);
   });
 }

@@ -5,6 +5,7 @@
  */
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { decodeBaton, type Session } from "../../../../stores/sql/protocol/baton.ts";
+import { packValues } from "../../../../stores/sql/protocol/packed_values.ts";
 import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
@@ -234,7 +235,9 @@ export class SqlStream {
     const sql = checksDrops ? withDropCheck(text) : text;
     if (plainArgs === undefined) return { sql, args, want_rows: true };
     // Only within a transaction is it certain that the same node runs the next request.
-    if (this.#hasExtensions && this.#isInTransaction) return { sql, plain_args: plainArgs };
+    if (this.#hasExtensions && this.#isInTransaction) {
+      return { sql, packed_args: packValues(plainArgs) };
+    }
     const isHrana = (value: PlainValue): boolean => typeof value === "object" && value !== null;
     return { sql, args: plainArgs.map((value) => isHrana(value) ? value : toHranaValue(value)) };
   }

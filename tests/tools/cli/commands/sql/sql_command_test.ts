@@ -51,7 +51,10 @@ class Bench {
     cluster[sendCall] = async (call, options) => {
       if (decodeQuestion(call) && !this.answersQuestions) throw new Error("The question failed");
       if (!this.hasExtensions) {
-        const text = new TextDecoder().decode(call).replace(/"(may_pause|plain_args)"/g, '"other"');
+        const text = new TextDecoder().decode(call).replace(
+          /"(may_pause|packed_args)"/g,
+          '"other"',
+        );
         call = new TextEncoder().encode(text);
       }
       const reply = await send(call, options);
