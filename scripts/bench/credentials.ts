@@ -42,7 +42,8 @@ export function httpCredentials(): HttpCredentials {
   const secret = ["--secret-file", secretFile()];
   const caFile = pathOf("ca.crt");
   writeFileSync(caFile, runRaft("secret", "ca", ...secret));
-  const token = runRaft("tls", "token", "app", "--cluster", "bench", "-q", ...secret);
+  const claims = ["app", "--role", "writer", "--cluster", "bench"];
+  const token = runRaft("tls", "token", ...claims, "-q", ...secret);
   return { authToken: token.trim(), caFile };
 }
 
