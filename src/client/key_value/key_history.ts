@@ -76,7 +76,9 @@ export async function keyHistory(
   let revisions: KeyRevision[] = [];
   let keptFrom: Index | null = null;
   let span = limit === Infinity ? Infinity : FIRST_SPAN;
-  for (let to = revision; to > 0 && keptFrom === null && revisions.length <= limit;) {
+  // A key that exists has not changed after its own revision, so later changes need no scan.
+  const lastChange = read.results[0]?.revision ?? revision;
+  for (let to = lastChange; to > 0 && keptFrom === null && revisions.length <= limit;) {
     const count = limit + 1 - revisions.length;
     const range = await readRevisionRange(search, { from: Math.max(1, to - span + 1), to, count });
     revisions = revisions.concat(range.revisions);

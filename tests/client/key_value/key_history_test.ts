@@ -29,6 +29,21 @@ describe("keyHistory", () => {
     assert.deepEqual(summarize(await world.settle(keyHistory(store, "ke"))), []);
   });
 
+  it("does not search the changes after the key's last write", async () => {
+    const world = new RecipeWorld(3);
+    const { store } = world.client("reader");
+    await world.settle(store.put("key", "one"));
+    await world.settle(Promise.all(Array.from({ length: 1_100 }, () => store.put("key2", ""))));
+    const starts: (number | undefined)[] = [];
+    const watch = store.watch.bind(store);
+    store.watch = (key, options) => {
+      starts.push(options?.from);
+      return watch(key, options);
+    };
+    const history = await world.settle(keyHistory(store, "key", { limit: 20 }));
+    assert.deepEqual([summarize(history), starts], [["one"], [1]]);
+  });
+
   it("ends with the key's value at the compaction revision", async () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("reader");
