@@ -51,19 +51,30 @@ export function* stateToJson(root: Container, index: number): Generator<string, 
     has: (container) => seen.get(container) === true,
     add: (container) => seen.set(container, true),
   });
+  const path = ["state"];
   let text = `{"index":${index},"state":`;
-  function* write(value: unknown): Generator<string, void> {
-    if (isContainer(value) && !references.has(value)) yield* writeContents(value);
-    else if (typeof value === "string" && value.length > TYPED_LINE_LENGTH) {
-      yield `${text}"`;
-      for (let at = 0; at < value.length; at += TYPED_LINE_LENGTH) {
-        yield JSON.stringify(value.slice(at, at + TYPED_LINE_LENGTH)).slice(1, -1);
-      }
-      text = '"';
-    } else text += JSON.stringify(encodeValue(value, ["state"], references));
-    if (text.length < TYPED_LINE_LENGTH) return;
-    yield text;
+  /** Returns false for a value that needs `writeLarge`. It spares most values a generator. */
+  function appendSmall(value: unknown): boolean {
+    const isLarge = typeof value === "string"
+      ? value.length > TYPED_LINE_LENGTH
+      : isContainer(value) && !references.has(value);
+    if (!isLarge) text += JSON.stringify(encodeValue(value, path, references));
+    return !isLarge;
+  }
+  function writeLarge(value: unknown): Generator<string, void> {
+    return typeof value === "string" ? writeText(value) : writeContents(value as Container);
+  }
+  function* writeText(value: string): Generator<string, void> {
+    yield `${text}"`;
+    for (let at = 0; at < value.length; at += TYPED_LINE_LENGTH) {
+      yield JSON.stringify(value.slice(at, at + TYPED_LINE_LENGTH)).slice(1, -1);
+    }
+    text = '"';
+  }
+  function takeText(): string {
+    const taken = text;
     text = "";
+    return taken;
   }
   function* writeContents(container: Container): Generator<string, void> {
     const kind = kindOf(container) as keyof typeof BRACKETS;
@@ -73,15 +84,17 @@ export function* stateToJson(root: Container, index: number): Generator<string, 
       text += kind === "map" ? `${separator}[` : separator;
       separator = ",";
       if (kind === "object" || kind === "map") {
-        yield* write(kind === "object" && (key as string).startsWith("$") ? `$${key}` : key);
+        const name = kind === "object" && (key as string).startsWith("$") ? `$${key}` : key;
+        if (!appendSmall(name)) yield* writeLarge(name);
         text += kind === "object" ? ":" : ",";
       }
-      yield* write(value);
+      if (!appendSmall(value)) yield* writeLarge(value);
       if (kind === "map") text += "]";
+      if (text.length >= TYPED_LINE_LENGTH) yield takeText();
     }
     text += BRACKETS[kind][1];
   }
-  yield* write(root);
+  if (!appendSmall(root)) yield* writeLarge(root);
   text += ',"shared":[';
   for (const [container, number] of references) {
     if (number > 0) text += ",";
