@@ -41,8 +41,11 @@ export async function listWork(
   const summary = { isEnabled, droppedCount, pause };
   const count = counts.failed + counts.effects + counts.timers;
   const items: WorkPage["items"][number][] = [];
-  let [examined, total, pageLength] = [0, 0, 0];
-  for (const item of control.list()) {
+  const isFiltered = (id ?? name ?? state) !== undefined;
+  // Without a filter, the items of earlier pages need not be examined.
+  const start = !isFiltered && skip > 0 ? Math.min(Math.floor(skip), count) : 0;
+  let [examined, total, pageLength] = [start, start, 0];
+  for (const item of control.list(start)) {
     // The list is live, so a timer that schedules itself again could extend it forever.
     if (++examined > count) break;
     if (examined % SLICE_ITEMS === 0) await nextTurn(leader.clock);
@@ -56,7 +59,7 @@ export async function listWork(
       ];
       items.push({ ...item, key, input, isTruncated: key !== item.key || input !== item.input });
       pageLength += JSON.stringify(items.at(-1)).length;
-    } else if ((id ?? name ?? state) === undefined) return { items, total: count, ...summary };
+    } else if (!isFiltered) return { items, total: count, ...summary };
   }
   return { items, total, ...summary };
 }

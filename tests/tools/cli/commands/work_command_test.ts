@@ -79,7 +79,12 @@ describe("raft work ls", () => {
     const world = await busyWorld();
     const failed = ["timer ada failed 1", "timer bob failed 1", "effect sent failed 1"];
     const effects = ["effect down pending 1", "effect slow running 1"];
-    assert.deepEqual(await world.list(), [...failed, ...effects, "timer eve pending 0"]);
+    const all = [...failed, ...effects, "timer eve pending 0"];
+    assert.deepEqual(await world.list(), all);
+    for (let skip = 1; skip <= all.length + 1; skip += 1) {
+      assert.deepEqual(await world.list(`--skip ${skip}`), all.slice(skip));
+      assert.equal((await world.document(`work ls --skip ${skip}`)).total, all.length);
+    }
     assert.deepEqual(await world.list("--state failed"), failed);
     assert.deepEqual(await world.list("--name mail --skip 1"), effects);
     const text = await world.exec("work ls");
