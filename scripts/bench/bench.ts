@@ -5,9 +5,10 @@
  * Usage: npm run bench -- [--against NAME,…] [--scenarios NAME,…] [--seconds N] [--warm-up N]
  *   [--nodes N] [--rounds N] [--in-flight N,…] [--clients N] [--size BYTES] [--keys N]
  *   [--entries N] [--kills N] [--rate N] [--heartbeat MS] [--election-timeout MS]
- *   [--older BINARY] [--dir FOLDER] [--output FILE] [--list]
+ *   [--base NAME] [--older BINARY] [--dir FOLDER] [--output FILE] [--list]
  *
  *   --against    other systems, such as etcd; node, deno and bun run this project from source
+ *   --base       the system that the ratios compare with each of the others (default: raft)
  *   --older      also measures nodes of another binary, with the current load generator
  *   --scenarios  what to measure (default: all except many, watch-one, watch-many, puts-1, puts-64
  *                and puts-1000)
@@ -48,6 +49,7 @@ const usual = scenarios.filter(isDefault).map(({ name }) => name).join(",");
 
 const values = readOptions(import.meta.url, {
   "against": { type: "string", default: "" },
+  "base": { type: "string", default: "raft" },
   "older": { type: "string" },
   "scenarios": { type: "string", default: usual },
   "seconds": { type: "string", default: "5" },
@@ -70,7 +72,7 @@ const values = readOptions(import.meta.url, {
 
 /** Returns the items of `all` that the flag selects. */
 function named<T extends { readonly name: string }>(
-  flag: "against" | "scenarios",
+  flag: "base" | "against" | "scenarios",
   all: readonly T[],
 ): T[] {
   return values[flag].split(",").filter((name) => name !== "").map((name) => {
@@ -163,10 +165,12 @@ async function measureRound(
 }
 
 async function main(): Promise<void> {
-  const [own, ...others] = systems;
+  const base = named("base", systems);
+  if (base.length !== 1) refuse(`--base: expected one system, not "${values.base}"`);
+  const others = systems.filter((system) => system !== base[0]);
   const isOnlyCounted = named("scenarios", scenarios).every((scenario) => "count" in scenario);
   const older = values.older === undefined ? [] : [raftSystem("older", [resolve(values.older)])];
-  const chosen = isOnlyCounted ? [] : [own!, ...older, ...named("against", others)];
+  const chosen = isOnlyCounted ? [] : [...base, ...older, ...named("against", others)];
   for (const system of chosen) {
     const missing = system.missing();
     if (missing === null) continue;

@@ -25,7 +25,6 @@ function secured(name: string, system: System, security: string): System {
   };
 }
 
-/** The first system is the baseline for ratios. */
 export const systems: readonly System[] = [
   raftSystem("raft"),
   raftSystem("node", ["node", "--import", "tsx", cli]),
