@@ -81,6 +81,8 @@ export function* queryRange(
       range.createRevisionMax > 0;
   const compare = comparatorForOrder(order);
   let found: KeyValueEntry[] = [];
+  /** Once the limit is filled, only an entry that sorts before this one can enter the result. */
+  let lastKept: KeyValueEntry | undefined;
   let matching = 0;
   let count = 0;
   for (const id of table.walk(keys, revision, isByKey && order.descending)) {
@@ -96,10 +98,12 @@ export function* queryRange(
     const entry = table.entryOf(id);
     if (!matchesRevisionFilters(entry, range)) continue;
     matching += 1;
+    if (lastKept !== undefined && compare(entry, lastKept) >= 0) continue;
     if (!isByKey || found.length < entriesMax) found.push(entry);
     // To bound memory use, keep only the entries that sort first.
     if (found.length > 2 * Math.max(entriesMax, LIST_ITEMS_MAX)) {
       found = sortAndLimit(found, entriesMax, compare);
+      lastKept = found.at(-1);
     }
     if (!withCount && isByKey && matching > entriesMax) break;
   }

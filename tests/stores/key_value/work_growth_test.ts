@@ -83,6 +83,17 @@ function readRange({ store }: StoreProposer, range: Partial<KvRange>): KvRangeRe
   return decodeKvResult(store.query(encodeKvQuery(query))) as KvRangeResult;
 }
 
+describe("a sorted range with a limit", () => {
+  it("finds its entries among several thousand keys, and keeps ties in key order", async () => {
+    const proposer = await filledStore(2_500);
+    const keysBy = (by: KvRange["order"]["by"]): string[] =>
+      readRange(proposer, { limit: 2, order: { by, descending: true } }).entries
+        .map(({ key }) => textOf(key));
+    assert.deepEqual(keysBy("revision"), [keyAt(2_400), keyAt(2_401)]);
+    assert.deepEqual(keysBy("version"), [keyAt(0), keyAt(1)]);
+  });
+});
+
 describe("the work of", () => {
   it("a transaction is linear in its puts", async () => {
     const searches: CountedMethod[] = [[Set.prototype, "has"], [Array.prototype, "some"]];

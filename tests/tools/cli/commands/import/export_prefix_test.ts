@@ -78,7 +78,7 @@ describe("raft export --prefix", () => {
 
   it("starts again if a lease of its keys has ended", async () => {
     const run = await twoPages(async (store, leaseId) => void await store.revokeLease(leaseId));
-    assert.equal((await run(denied)).length, KEY_COUNT - 1);
+    assert.equal((await run(() => Promise.resolve([]))).length, KEY_COUNT - 1);
   });
 
   it("uses the snapshot if its revision is always compacted, and fails if that is denied", async () => {
