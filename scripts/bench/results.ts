@@ -80,7 +80,8 @@ export function tablesOf(results: readonly Result[]): string {
           ? ""
           : `× ${shown(ratios[column])}`
       );
-      table.push(["", `raft / ${system}`, ...ratioCells]);
+      const base = rows.find((one) => one.name === name)!;
+      table.push(["", `${base.system} / ${system}`, ...ratioCells]);
     });
     return alignColumns(table);
   }).join("\n\n");
