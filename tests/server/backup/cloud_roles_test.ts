@@ -40,7 +40,7 @@ describe("the credentials of a cloud role", () => {
 
   it(
     "come from a private file that survives a failed refresh",
-    { skip: needsLinux() },
+    { skip: needsLinux("sh", "mv") },
     async () => {
       using folder = temporaryFolder();
       const page = readFileSync(

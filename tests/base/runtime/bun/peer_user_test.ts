@@ -9,11 +9,13 @@ import { runningRuntime } from "../real_harness.ts";
 const host = "127.0.0.1";
 const { network } = await detectRuntime();
 
-describe(
-  "a listener for its own user",
-  { skip: runningRuntime !== "bun" || needsLinux("bash") },
-  () => {
-    it("drops the request of a client that has closed its socket, and so has no owner", async () => {
+describe("a listener for its own user", () => {
+  const skip = runningRuntime !== "bun" || needsLinux("bash");
+
+  it(
+    "drops the request of a client that has closed its socket, and so has no owner",
+    { skip },
+    async () => {
       let onData = (_: Uint8Array): void => {};
       const firstRequest = new Promise<Uint8Array>((resolve) => onData = resolve);
       const listener = await network.listen({
@@ -32,15 +34,15 @@ describe(
       client.destroy();
       await listener.close();
       assert.equal(request, "present");
-    });
+    },
+  );
 
-    it("reports once that the kernel does not name the owner of a listener", async () => {
-      const { ownUserCheck } = await import("../../../../src/base/runtime/bun/peer_user.ts");
-      const { port, close } = await network.listen({ host, port: 0, onConnection: () => {} });
-      await close();
-      let reports = 0;
-      const check = () => ownUserCheck({ host, port }, () => void (reports += 1));
-      assert.deepEqual([check(), check(), reports], [null, null, 1]);
-    });
-  },
-);
+  it("reports once that the kernel does not name the owner of a listener", { skip }, async () => {
+    const { ownUserCheck } = await import("../../../../src/base/runtime/bun/peer_user.ts");
+    const { port, close } = await network.listen({ host, port: 0, onConnection: () => {} });
+    await close();
+    let reports = 0;
+    const check = () => ownUserCheck({ host, port }, () => void (reports += 1));
+    assert.deepEqual([check(), check(), reports], [null, null, 1]);
+  });
+});
