@@ -151,6 +151,11 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     if (pending !== null) this.#protocol.onApplied(pending.caller, outcome, pending.attempts!);
   }
 
+  hasAbandoned(correlationId: number): boolean {
+    const pending = this.#pending.get(correlationId);
+    return pending === null || this.#protocol.isGone?.(pending.caller) === true;
+  }
+
   queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void {
     const pending = this.#succeed(correlationId);
     if (pending !== null) this.#protocol.onQueryResult(pending.caller, outcome);

@@ -326,7 +326,8 @@ export class Reads {
     for (let served = 0; served < READS_SERVED_MAX && this.#readyQueries.size > 0; served += 1) {
       if (this.#isSliceOver) break;
       const query = this.#readyQueries.take();
-      if (query.maxAgeMs === undefined) this.#serve(query);
+      if (query.sink.hasAbandoned?.(query.correlationId)) rejectAsAbandoned(query);
+      else if (query.maxAgeMs === undefined) this.#serve(query);
       else this.#serveStale(query, query.maxAgeMs);
       if (this.#limitedBatch.length >= this.#limitedBatchMax) this.#runLimitedBatch();
     }
@@ -594,8 +595,12 @@ function rejectQuery({ sink, correlationId }: Query, error: RaftError): void {
 /** Notifies the client. Rejects the query and returns false if the client has disconnected. */
 function mayRunBlocking(query: Query): boolean {
   if (query.sink.beforeBlockingQuery?.() !== false) return true;
-  rejectQuery(query, new ShutdownError("The query was not run because its client disconnected"));
+  rejectAsAbandoned(query);
   return false;
+}
+
+function rejectAsAbandoned(query: Query): void {
+  rejectQuery(query, new ShutdownError("The query was not run because its client disconnected"));
 }
 
 function rejectAsOverloaded(query: Query, why: string): void {

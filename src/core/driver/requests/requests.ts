@@ -91,6 +91,8 @@ export interface QuerySink extends Sink {
    * disconnected, and the query then fails without being run.
    */
   beforeBlockingQuery?(): boolean;
+  /** True if the caller no longer waits for this query. A queued query then fails without being run. */
+  hasAbandoned?(correlationId: number): boolean;
   /** The node may reuse `outcome` and its result bytes after this call. */
   queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void;
   queryFailed(correlationId: number, error: RaftError): void;

@@ -170,6 +170,18 @@ describe("Reads with slow queries", () => {
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
+  it("does not run a queued query that its caller has abandoned", async () => {
+    const world = new ReadsWorld();
+    world.queryMs = 10;
+    for (const isAbandoned of [false, true, false]) {
+      const query = world.makeQuery();
+      const sink = { ...query.sink, hasAbandoned: () => isAbandoned };
+      world.reads.addStale({ ...query, sink }, 0);
+    }
+    await world.clock.runUntilIdle();
+    assert.deepEqual([world.served, [...world.failures.keys()]], [[0, 2], [1]]);
+  });
+
   it("checks the state age of a stale read when the read is served", async () => {
     const world = new ReadsWorld();
     world.queryMs = 10;
