@@ -16,6 +16,12 @@ const MIB = 1024 * 1024;
 const SMALL_MEMORY_BYTES_MAX = 512 * MIB;
 
 /**
+ * Up to this limit, the program stops during a collection. On a busy machine, a concurrent collector
+ * falls behind by more than the free memory. A larger heap would make those pauses too long.
+ */
+const STOPS_FOR_COLLECTION_BYTES_MAX = 320 * MIB;
+
+/**
  * Below this memory limit, the allocator returns the gaps that deleted values leave. They would
  * otherwise count as used, and the node would reject keys that fit.
  */
@@ -82,7 +88,10 @@ export function heapSettings(
   memoryBytes: number,
   isBuiltInStore = false,
 ): Readonly<Record<string, string>> {
-  if (memoryBytes > 0 && memoryBytes <= SMALL_MEMORY_BYTES_MAX) return { ...USUAL, ...SMALL };
+  if (memoryBytes > 0 && memoryBytes <= SMALL_MEMORY_BYTES_MAX) {
+    const stops = memoryBytes <= STOPS_FOR_COLLECTION_BYTES_MAX;
+    return { ...USUAL, ...SMALL, ...stops && { ["BUN_JSC_useConcurrentGC"]: "0" } };
+  }
   const settings = isBuiltInStore ? { ...USUAL, ...BUILT_IN_STORE } : USUAL;
   const returnsGaps = memoryBytes > 0 && memoryBytes < RETURNS_GAPS_BELOW_BYTES;
   return returnsGaps ? { ...settings, ["MIMALLOC_PURGE_HOLES"]: "1" } : settings;

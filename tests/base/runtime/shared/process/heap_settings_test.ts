@@ -20,6 +20,11 @@ describe("heapSettings", () => {
     assert.deepEqual(given, [undefined, "1", undefined]);
   });
 
+  it("stops the program for collections only under a limit that keeps the pauses short", () => {
+    const given = [0, 256, 512].map((size) => heapSettings(size * MIB)["BUN_JSC_useConcurrentGC"]);
+    assert.deepEqual(given, [undefined, "0", undefined]);
+  });
+
   it("collects garbage more often only if the node certainly runs the built-in store", () => {
     const youngMiB = (args: string[], environment = {}, limitMiB = 0) => {
       const settings = heapSettings(limitMiB * MIB, usesBuiltInStore(args, environment));
