@@ -59,7 +59,7 @@ const Setting = {
 const SETTING_BYTES = 6;
 
 /** Upper estimate of the memory per stream, including its timers but excluding headers and data. */
-const STREAM_BYTES = 4096;
+const STREAM_BYTES = 8192;
 
 /**
  * Each completed call allows this many more idle frames, because some clients send a PING or a
