@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { BUFFER_RESERVE } from "../limits.ts";
+import { BUFFER_RESERVE, WORK_RESERVE } from "../limits.ts";
 import type { Clock, MemoryGauge } from "./runtime.ts";
 import { spareMemoryBytes } from "./spare_memory.ts";
 
@@ -38,6 +38,8 @@ const SHARES = {
   streams: 1 / 16,
   /** Commands that the leader has not applied yet, even if their clients have left. */
   proposals: 1 / 16,
+  /** The expected results of those commands. */
+  pendingResults: 1 / 16,
   /** Queries that wait for the leader's confirmation, or for their turn. */
   reads: 1 / 16,
   /** The requests that one forwarder has sent to the leader. */
@@ -131,7 +133,9 @@ export class MemoryBudgets {
     if (bytes <= UNCHECKED_BYTES) return true;
     const bytesMax = this.bytesMax(budget);
     if (bytes <= GUARANTEED_PART * bytesMax) return true;
-    const spareBytes = spareMemoryBytes(this.#gauge?.read(), BUFFER_RESERVE);
+    // A dropped result is lost, whereas other work can wait or be repeated.
+    const reserve = budget === "unsentResults" ? WORK_RESERVE : BUFFER_RESERVE;
+    const spareBytes = spareMemoryBytes(this.#gauge?.read(), reserve);
     return bytes <= Math.min(bytesMax, SPARE_PART * spareBytes);
   }
 }

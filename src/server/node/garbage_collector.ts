@@ -42,13 +42,17 @@ export class GarbageCollector {
     return true;
   }
 
-  /**
-   * Counts a request or a response, and collects at once if the process has grown by as much as is
-   * still spare. On a busy machine, the runtime's concurrent collector falls behind such garbage.
-   */
+  /** Counts a request, a response or a result. */
   onTraffic(bytes: number): void {
     this.#uncheckedBytes -= bytes;
-    if (this.#uncheckedBytes > 0) return;
+    if (this.#uncheckedBytes <= 0) this.collectIfGrown();
+  }
+
+  /**
+   * Collects at once if the process has grown by as much as is still spare. On a busy machine, the
+   * runtime's concurrent collector falls behind.
+   */
+  collectIfGrown(): void {
     const spareBytes = spareMemoryBytes(this.#memory.read(), WORK_RESERVE);
     const growthMax = Math.max(spareBytes, GROWTH_BYTES_MIN);
     const ownBytes = this.#memory.ownBytes();

@@ -403,9 +403,15 @@ function createMemoryGate(deps: Deps, transferLeadership: () => boolean): Memory
   // An embedded node shares its memory with an application, so it never rejects writes.
   const isEmbedded = options.commandLine === undefined;
   if (memory === undefined || isEmbedded) return null;
-  const collector = port.memory.largeRequests.collector = new GarbageCollector(clock, memory);
+  const trafficCollector = port.memory.largeRequests.collector = new GarbageCollector(
+    clock,
+    memory,
+  );
+  gate.onLargeResult = (bytes) => trafficCollector.onTraffic(bytes);
   const store = gate.store.memory;
   if (store === null) return null;
+  // The gate decides only after its own collections, so those for requests must not take its turns.
+  const collector = new GarbageCollector(clock, memory);
   const memoryGate = new MemoryGate({ ...deps, memory, collector, store, transferLeadership });
   gate.memoryRefusal = (command, idBytes) => memoryGate.refusal(command, idBytes);
   gate.withinMemory = (chunks) => memoryGate.collectDuringRestore(chunks);

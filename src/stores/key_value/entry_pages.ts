@@ -605,6 +605,10 @@ export class EntryPages {
     return ((number << SLOT_BITS) | slot) >>> 0;
   }
 
+  get hasDedicatedPages(): boolean {
+    return this.#dedicatedPages.length > this.#freeDedicatedIds.length;
+  }
+
   #allocateDedicatedPage(size: number): EntryId {
     const number = this.#freeDedicatedIds.pop() ?? this.#dedicatedPages.length;
     assert(

@@ -172,6 +172,11 @@ export class KeyValueTable {
     return this.#pages.revision(id);
   }
 
+  /** True if an entry, or its copy in the history, is too large for a slot. */
+  get hasLargeEntries(): boolean {
+    return this.#pages.hasDedicatedPages;
+  }
+
   contentBytesOf(id: EntryId): number {
     return this.#pages.contentBytes(id);
   }

@@ -70,7 +70,7 @@ function http(
     socket.on("error", end).on("close", () => {
       signal.removeEventListener("abort", end);
       const status = Number(start.slice("HTTP/1.1 ".length, "HTTP/1.1 200".length));
-      const hasFailedInBody = /"type":"error"|event: problem/.test(start);
+      const hasFailedInBody = /"type":"error"|event: problem|"answer_forgotten"/.test(start);
       const isRefused = start === "" || HTTP_REFUSALS.includes(status) || hasFailedInBody;
       if (isRefused) reject(new Refusal(`${line}: ${start}`));
       else if (status < 300) resolve();

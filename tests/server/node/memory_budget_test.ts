@@ -19,10 +19,10 @@ import { SEED, sliceOf } from "../../kit/slice.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** A leader with a limit of 128 MiB. The state stops at 73.6 MiB, and the last reserve starts at 80. */
+/** A leader with a limit of 144 MiB. The state stops at 72.8 MiB, and the last reserve starts at 80. */
 function leaderOf(machine: VersionAwareMachine) {
   const clock = new ManualClock();
-  const memory = new ManualMemory(128 * MIB);
+  const memory = new ManualMemory(144 * MIB);
   const store = toStore(machine).memory!;
   const proposals = { pendingCount: 0 };
   const driver = { isLeader: true, term: 1, appliedTerm: 1, appliedIndex: 0, proposals };
@@ -167,7 +167,7 @@ describe("The typed state of a leader at its memory limit", () => {
     const { use, propose } = leaderOf(notes.create());
     use(90);
     assert.equal(propose(add(1)), true);
-    use(95);
+    use(97);
     assert.equal(propose(add(1)), false);
     assert.equal(propose(encode('{"clear":null}')), true);
   });
@@ -191,7 +191,7 @@ describe("The typed state of a leader at its memory limit", () => {
       return admitted;
     };
     assert.deepEqual(admittedAt(90), names);
-    assert.deepEqual(admittedAt(95), ["remove", "shift", "reset", "beat"]);
+    assert.deepEqual(admittedAt(97), ["remove", "shift", "reset", "beat"]);
   });
 
   it("is discarded before a restore only if two states do not fit", async () => {

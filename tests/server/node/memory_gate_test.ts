@@ -13,8 +13,8 @@ import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { ManualMemory, MIB } from "../../kit/manual_memory.ts";
 import { SEED } from "../../kit/slice.ts";
 
-/** With this limit, the state stops at 9.95 MiB, and the last reserve starts at 13 MiB. */
-const LIMIT_BYTES = 61 * MIB;
+/** With this limit, the state stops at 9.86 MiB, and the last reserve starts at 13.75 MiB. */
+const LIMIT_BYTES = 77.75 * MIB;
 const VALUE = new Uint8Array(MIB / 2);
 
 class MemoryWorld extends ClusterWorld {
@@ -82,7 +82,7 @@ describe("A leader near its memory limit", () => {
     const { world, store, fill } = await MemoryWorld.open();
     assert.equal(await fill(), 20);
     const error = await world.outcomeOf(store.put("more", VALUE)) as RefusedError;
-    assert.match(error.message, /61MiB/);
+    assert.match(error.message, /77.8MiB/);
     assert.deepEqual(await world.findings(), [["memory_low", "warning", false]]);
     for (const key of ["key/0", "key/1", "key/2", "key/3"]) await world.settle(store.delete(key));
     assert.equal(await fill("new"), 4);
@@ -145,6 +145,29 @@ describe("A leader near its memory limit", () => {
     // One is due after each MiB. The 5 MiB of history are read before the 10 MiB of keys, and are
     // restored after them.
     assert.ok(collectionCount > 15, `${collectionCount} collections`);
+  });
+
+  it("lets a small write pass a burst of transactions with large results", async () => {
+    const { world, store, put } = await MemoryWorld.open();
+    await put("large");
+    const read = () => store.transaction({ then: [{ put: "other", value: "" }, { get: "large" }] });
+    const burst = Promise.all(Array.from({ length: 40 }, read));
+    const { revision } = await world.settle(store.put("small", ""));
+    const earlier = (await world.settle(burst)).filter((one) => one.revision < revision);
+    assert.ok(earlier.length < 20, `${earlier.length} transactions came first`);
+  });
+
+  it("collects the garbage of large results on a follower", async () => {
+    const { world, leader, store, put } = await MemoryWorld.open(3);
+    await put("large");
+    const memory = memoryOf(world.others(leader)[0]!);
+    memory.limitBytes = 200 * MIB;
+    const read = () => store.transaction({ then: [{ put: "other", value: "" }, { get: "large" }] });
+    await world.settle(read());
+    await world.pass(100);
+    memory.garbageBytes = 110 * MIB;
+    for (let count = 0; count < 32; count += 1) await world.settle(read());
+    assert.equal(memory.garbageBytes, 0);
   });
 
   it("accepts keys again after the limit is raised", async () => {
@@ -233,7 +256,7 @@ describe("A cluster with memory limits", () => {
     const outcomes = new Set<boolean>();
     for (let step = 0; step < 120; step += 1) {
       const node = prng.pick(world.cluster.nodes);
-      memoryOf(node).limitBytes = prng.pick([16, 24, 61, 61, 1024]) * MIB;
+      memoryOf(node).limitBytes = prng.pick([16, 24, 78, 78, 1024]) * MIB;
       if (step % 30 === 29) {
         await world.outcomeOf(node.running!.raft.transferLeadership({ target: node.id }));
       }

@@ -31,13 +31,14 @@ import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
 import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
-import { NO_BUDGETS } from "../../../base/runtime/memory_budgets.ts";
+import { NO_BUDGETS, SMALL_MESSAGE_BYTES } from "../../../base/runtime/memory_budgets.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
 import { overdrawnError } from "../space/space_messages.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
+import type { ProposalSink } from "./requests.ts";
 import { requestShapeError } from "./request_shape.ts";
 import type { SpaceAdmission } from "../space/space_admission.ts";
 import { describeUpgradeWait } from "./upgrade_advice.ts";
@@ -62,6 +63,7 @@ export class AdmissionControl {
   readonly #leaderContact: LeaderContact;
   readonly #clientShares: ClientShares;
   readonly #space: AdmissionParts["space"];
+  #pendingResultBytes = 0;
 
   constructor(
     options: AdmissionOptions,
@@ -104,7 +106,7 @@ export class AdmissionControl {
       return isLeader ? this.#machineRefusalError(refusal) : this.#leaderContact.notLeader();
     }
     return this.#authorizationError(proposal) ?? (isLeader ? this.#quotaError(proposal) : null) ??
-      (isLeader ? this.#enforceClientLimit(proposal) : proposal);
+      (isLeader ? this.#reserveResult(proposal) ?? this.#enforceClientLimit(proposal) : proposal);
   }
 
   /**
@@ -209,6 +211,33 @@ export class AdmissionControl {
     const fix = cliFixLines(error).join(", ");
     limitReports.reportRejection("quota", { client: "", reason: error.why.join("; "), fix });
     return error;
+  }
+
+  /**
+   * Limits the large results of the pending commands, which delay all later commands, and need memory
+   * until their clients have read them. Returns null if the result is not large.
+   */
+  #reserveResult(proposal: Proposal): Proposal | RaftError | null {
+    const { gate, budgets = NO_BUDGETS } = this.#options;
+    const bytes = gate.store.memory?.resultBytesOf?.(proposal.command) ?? 0;
+    if (bytes <= SMALL_MESSAGE_BYTES) return null;
+    if (!budgets.fits("pendingResults", this.#pendingResultBytes)) {
+      return new OverloadedError("Cannot accept the command because large results are pending");
+    }
+    this.#pendingResultBytes += bytes;
+    const { sink } = proposal;
+    const releasingSink: ProposalSink = {
+      client: sink.client ?? sink,
+      proposalApplied: (correlationId, outcome) => {
+        this.#pendingResultBytes -= bytes;
+        sink.proposalApplied(correlationId, outcome);
+      },
+      proposalFailed: (correlationId, error) => {
+        this.#pendingResultBytes -= bytes;
+        sink.proposalFailed(correlationId, error);
+      },
+    };
+    return { ...proposal, sink: releasingSink };
   }
 
   /** Enforces the per-client limit if the command creates a session or a lease. */

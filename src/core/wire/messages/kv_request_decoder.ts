@@ -76,6 +76,10 @@ const COMMAND_FORMATS: Readonly<Record<Command_Which, Format>> = {
   [Command_Which.DISCARD_HISTORY]: 14,
 };
 
+export function isKvTransaction(bytes: Uint8Array): boolean {
+  return tagOfKvCommand(bytes) === Command_Which.TRANSACTION;
+}
+
 /** Returns the minimum cluster format that an encoded command requires. */
 export function formatOfKvCommand(bytes: Uint8Array): Format {
   return COMMAND_FORMATS[tagOfKvCommand(bytes)] ?? FORMAT_MAX;

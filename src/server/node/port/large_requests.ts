@@ -8,9 +8,9 @@
  *
  * A request starts if its copies fit outside the reserve, together with those of the running
  * requests. Even without free memory, the oldest request of each class starts, and so do several
- * that together are within the allowance of their class. A request without progress is _stalled_,
- * and no longer counts as running: its client may be slow, or it may wait for an open transaction
- * whose next request waits here.
+ * that together are within the allowance of their class, unless they would exhaust the memory.
+ * A request without progress is _stalled_, and no longer counts as running: its client may be slow,
+ * or it may wait for an open transaction whose next request waits here.
  *
  * @module
  */
@@ -24,6 +24,9 @@ import type { GarbageCollector } from "../garbage_collector.ts";
 
 /** A request is large after it has sent this much. Each further such amount is progress. */
 export const LARGE_BODY_BYTES: number = 128 * 1024;
+
+/** A request needs this multiple of its size even if its garbage is collected at once. */
+const CERTAIN_COPIES = 4;
 
 const STALL_MS = 1_000;
 /** After this time, only the end of a body is progress. A slow upload needs its copies only then. */
@@ -82,7 +85,7 @@ const UNTRACKED: LargeRequest = {
 export class LargeRequests {
   /** The node sets these two fields when it starts. */
   copies: number = REQUEST_COPIES;
-  collector: Pick<GarbageCollector, "collect" | "onTraffic"> | null = null;
+  collector: Pick<GarbageCollector, "collect" | "collectIfGrown" | "onTraffic"> | null = null;
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   readonly #memory: MemoryGauge | undefined;
@@ -204,9 +207,16 @@ export class LargeRequests {
     if (fitsInMemory && peakBytes <= this.#budgets.bytesMax("requests")) return true;
     // Earlier requests have left their copies as garbage.
     if (!fitsInMemory) this.collector?.collect();
+    if (this.#wouldExhaustMemory(stalledBytes + runningBytes[sizeClass] + bytes)) return false;
     const isOldest = (oldest[sizeClass] ?? entry) === entry;
     const isAllowed = runningBytes[sizeClass] + bytes <= this.#allowanceBytes(sizeClass);
     return (isOldest || isAllowed) && stalledBytes < this.#budgets.bytesMax("stalledRequests");
+  }
+
+  /** Always false in an embedded node, which cannot collect its application's garbage. */
+  #wouldExhaustMemory(bytes: number): boolean {
+    const reading = this.collector && this.#memory?.read();
+    return !!reading && reading.usedBytes + CERTAIN_COPIES * bytes > reading.limitBytes;
   }
 
   #scheduleCheck(delayMs: number): void {

@@ -52,6 +52,8 @@ export class MemoryWatch {
 
   #check(): void {
     const { clock, logger, timers, port, memory, memoryGate } = this.#deps;
+    // Small requests and replication leave garbage too, but report no traffic.
+    port.memory.largeRequests.collector?.collectIfGrown();
     memoryGate?.check();
     const reading = memory.read();
     const share = reading === null ? 0 : reading.usedBytes / reading.limitBytes;

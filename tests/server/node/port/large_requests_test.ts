@@ -52,6 +52,16 @@ describe("LargeRequests", () => {
     assert.equal(clock.waiting, 0);
   });
 
+  it("delays even a single request until the collector has freed the memory that it needs", () => {
+    const { largeRequests, memory, enqueue, pass } = sqlNode(256, 230);
+    largeRequests.collector = { collect: () => true, collectIfGrown() {}, onTraffic() {} };
+    const [large, medium] = [enqueue(), enqueue(100_000)];
+    assert.equal(statesOf([large, medium]), "waiting,running");
+    memory.liveBytes = () => 200 * MIB;
+    pass(100);
+    assert.equal(large.state, "running");
+  });
+
   it("does not delay an insert of 2 MB behind an upload if 300 MiB are free", () => {
     const { enqueue } = sqlNode(1024, 724);
     assert.equal(statesOf([enqueue(15 * MIB), enqueue(2_700_000)]), "running,running");

@@ -153,6 +153,6 @@ describe("spareMemoryBytes", () => {
         const reading = { limitBytes: mebibytes * MIB, usedBytes: mebibytes * MIB };
         return Math.round(-spareMemoryBytes(reading, reserve) / MIB);
       });
-    assert.deepEqual([256, 1000, 10_000].map(reservesAt), [[20, 48], [50, 150], [64, 1500]]);
+    assert.deepEqual([256, 1000, 10_000].map(reservesAt), [[20, 64], [50, 150], [64, 1500]]);
   });
 });
