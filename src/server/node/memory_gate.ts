@@ -12,6 +12,7 @@
  */
 import { OverloadedError, RefusedError } from "../../base/errors.ts";
 import {
+  BUFFER_RESERVE,
   LAST_RESERVE,
   SMALL_WRITES_BYTES_MAX,
   STATE_MARGIN,
@@ -246,9 +247,11 @@ export class MemoryGate {
     const limitBytes = reading.limitBytes - reading.usedBytes + ownBytes;
     const own = { limitBytes, usedBytes: ownBytes };
     const spareBytes = spareMemoryBytes(own, LAST_RESERVE);
+    const marginBytes = reserveBytes(limitBytes, STATE_MARGIN);
     const roomBytes = Math.min(
       spareMemoryBytes(own, STATE_RESERVE),
-      spareBytes - reserveBytes(limitBytes, STATE_MARGIN),
+      spareMemoryBytes(own, BUFFER_RESERVE) - marginBytes,
+      spareBytes - marginBytes,
     );
     const stateBytes = store.bytes() ?? ownBytes - this.#emptyBytes;
     const blamelessBytes = STATE_SHARE_MIN * limitBytes - stateBytes;
