@@ -82,6 +82,10 @@ export function startConfirmationRound(state: ConsensusState): void {
 /** Completes the lease promises, age proof and reads that a follower's acknowledgement confirms. */
 export function onRoundAcknowledged(state: ConsensusState): void {
   reportLeasePromises(state);
+  finishConfirmedRounds(state);
+}
+
+export function finishConfirmedRounds(state: ConsensusState): void {
   maybeFinishAgeProof(state);
   maybeFinishReadRound(state);
 }

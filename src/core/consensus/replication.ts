@@ -8,6 +8,7 @@ import type { Index, NodeId } from "../../base/types.ts";
 import { maybeCommit } from "./commit.ts";
 import {
   failReads,
+  finishConfirmedRounds,
   onRoundAcknowledged,
   startAgeProof,
   startConfirmationRound,
@@ -96,6 +97,8 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
     progress.snapshotPaused = false;
   }
   checkWitnessNeed(state);
+  // If the other voters were removed during a round, no acknowledgement will complete it.
+  finishConfirmedRounds(state);
   state.leader.heartbeatDue = true;
   state.leader.heartbeatCount += 1;
   startConfirmationRound(state);

@@ -30,6 +30,10 @@ describe("consensus", () => {
     }
   });
 
+  it("ends a read whose round began before the removal of the other voters", () => {
+    assert.ok(runCores(drawCorePlan(34200392)).readsServed > 0);
+  });
+
   it("stays safe with spares and with members that suspend their votes", () => {
     for (const seed of seedsFor({ whole: 1_000, slice: 10 })) {
       runCores({ ...drawCorePlan(seed), members: true, spares: true });
