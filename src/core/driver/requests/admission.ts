@@ -37,8 +37,8 @@ import type { DriverView } from "../inbox.ts";
 import { overdrawnError } from "../space/space_messages.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
+import { observedSink } from "./observed_sink.ts";
 import type { Proposal } from "./proposals.ts";
-import type { ProposalSink } from "./requests.ts";
 import { requestShapeError } from "./request_shape.ts";
 import type { SpaceAdmission } from "../space/space_admission.ts";
 import { describeUpgradeWait } from "./upgrade_advice.ts";
@@ -225,19 +225,8 @@ export class AdmissionControl {
       return new OverloadedError("Cannot accept the command because large results are pending");
     }
     this.#pendingResultBytes += bytes;
-    const { sink } = proposal;
-    const releasingSink: ProposalSink = {
-      client: sink.client ?? sink,
-      proposalApplied: (correlationId, outcome) => {
-        this.#pendingResultBytes -= bytes;
-        sink.proposalApplied(correlationId, outcome);
-      },
-      proposalFailed: (correlationId, error) => {
-        this.#pendingResultBytes -= bytes;
-        sink.proposalFailed(correlationId, error);
-      },
-    };
-    return { ...proposal, sink: releasingSink };
+    const sink = observedSink(proposal.sink, () => this.#pendingResultBytes -= bytes);
+    return { ...proposal, sink };
   }
 
   /** Enforces the per-client limit if the command creates a session or a lease. */

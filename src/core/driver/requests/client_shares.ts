@@ -17,8 +17,8 @@ import type { LimitName, LimitReports } from "../../observability/limit_reports.
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { GrantedResourceKind } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Index } from "../../../base/types.ts";
-import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
 import type { ClientBounds } from "../driver_options.ts";
+import { observedSink } from "./observed_sink.ts";
 import type { ProposalSink } from "./requests.ts";
 
 type IdExistsCheck = (id: Index) => boolean;
@@ -121,18 +121,10 @@ export class ClientShares {
       return this.#clientLimitError(client, GRANT_TEXT[grant], max);
     }
     holding.pendingCount += 1;
-    return {
-      client: sink.client ?? sink,
-      proposalApplied: (correlationId: number, outcome: ProposalOutcome) => {
-        holding.pendingCount -= 1;
-        holding.add(outcome.index, isGranted);
-        sink.proposalApplied(correlationId, outcome);
-      },
-      proposalFailed: (correlationId: number, error: RaftError) => {
-        holding.pendingCount -= 1;
-        sink.proposalFailed(correlationId, error);
-      },
-    };
+    return observedSink(sink, (outcome) => {
+      holding.pendingCount -= 1;
+      if (outcome !== null) holding.add(outcome.index, isGranted);
+    });
   }
 
   #getOrCreateShare(client: string): ClientShare {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ClientShares } from "../../../../src/core/driver/requests/client_shares.ts";
-import type { ProposalSink } from "../../../../src/core/driver/requests/requests.ts";
+import type { Authorizer, ProposalSink } from "../../../../src/core/driver/requests/requests.ts";
 import { OverloadedError, RaftError } from "../../../../src/base/errors.ts";
 import { LimitReports, NO_REFUSALS } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
@@ -46,6 +46,13 @@ describe("ClientShares", () => {
     assert.ok(!(first instanceof RaftError));
     first.proposalFailed(1, new OverloadedError("not now"));
     assert.ok(!(ask("a") instanceof RaftError));
+  });
+
+  it("keeps the identity of the client in the counting sink", () => {
+    const authorizer = { isByRules: true } as Authorizer;
+    const counting = start().shares.reserve("lease", "a", { ...sink, authorizer, clientName: "a" });
+    assert.ok(!(counting instanceof RaftError));
+    assert.deepEqual([counting.authorizer, counting.clientName], [authorizer, "a"]);
   });
 
   it("keeps enforcing the limit for a client that holds leases while thousands of other clients come and go", () => {
