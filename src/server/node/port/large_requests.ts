@@ -34,7 +34,8 @@ const SLOW_UPLOAD_MS = 4_000;
 const CHECK_MS = 50;
 const WAIT_MS_MAX = 30_000;
 
-const FIX = "retry later, send fewer large requests at once, or raise the node's memory limit";
+const BUSY_FIX = "retry later, send fewer large requests at once, or raise the node's memory limit";
+const FULL_FIX = "send a smaller request, delete data, or raise the node's memory limit";
 
 export interface LargeRequest {
   /** Reports the total number of bytes that have arrived. */
@@ -245,11 +246,15 @@ export class LargeRequests {
     }
   }
 
-  #reject({ bytes }: Entry): string {
+  #reject(entry: Entry): string {
+    const isAlone = this.#entries.size === (this.#entries.has(entry) ? 1 : 0);
+    const cause = isAlone ? "beside the memory in use" : "while other requests are running";
+    const fix = isAlone ? FULL_FIX : BUSY_FIX;
     const limit = formatSize(this.#budgets.limitBytes);
-    const reason = `A request of ${formatSize(bytes)} does not fit within the node's memory ` +
-      `limit of ${limit} while other requests are running`;
-    this.#reports.reportRejection("memory", { client: "", reason, fix: FIX });
-    return `${reason}: ${FIX}`;
+    const reason =
+      `A request of ${formatSize(entry.bytes)} does not fit within the node's memory ` +
+      `limit of ${limit} ${cause}`;
+    this.#reports.reportRejection("memory", { client: "", reason, fix });
+    return `${reason}: ${fix}`;
   }
 }

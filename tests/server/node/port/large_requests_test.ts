@@ -62,6 +62,15 @@ describe("LargeRequests", () => {
     assert.equal(large.state, "running");
   });
 
+  it("blames other requests for a rejection only if there are some", () => {
+    const { largeRequests, enqueue } = sqlNode(256, 230);
+    largeRequests.collector = { collect: () => true, collectIfGrown() {}, onTraffic() {} };
+    const reason = () => String(largeRequests.admit(UPLOAD_BYTES));
+    assert.match(reason(), /delete data/);
+    enqueue(100_000);
+    assert.match(reason(), /other requests/);
+  });
+
   it("does not delay an insert of 2 MB behind an upload if 300 MiB are free", () => {
     const { enqueue } = sqlNode(1024, 724);
     assert.equal(statesOf([enqueue(15 * MIB), enqueue(2_700_000)]), "running,running");
