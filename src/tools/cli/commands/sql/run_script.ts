@@ -70,9 +70,8 @@ export async function runScript(
     await print((statement) => progress.line = positionOf(statement));
     progress.line = positionOf(batch[finished]);
     if (failure === null) return;
-    // If a whole request exceeds a limit, the server does not report which statement was running.
-    const exceedsLimit = stream.isLost && failure.exit === ExitCode.refused;
-    if (exceedsLimit && batch.length > 1) progress.line += ` to ${positionOf(batch.at(-1))}`;
+    // If a whole request fails, as after a timeout, any of its statements may have been running.
+    if (stream.isLost && batch.length > 1) progress.line += ` to ${positionOf(batch.at(-1))}`;
     const { keyword, text, isInRebuild } = batch[0]!;
     const isRolledBack = progress.transactionLine !== "" || isInRebuild || keyword === ".import";
     if (isRolledBack) throw failure;

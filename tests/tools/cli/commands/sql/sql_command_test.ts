@@ -255,6 +255,12 @@ describe("raft sql", () => {
     assert.ok(bench.callCount >= 4, `${bench.callCount} requests`);
   });
 
+  test("names all lines of a batch that has no response", async (bench) => {
+    const queries = ["a", "b", "LOST", "c"].map((text) => `SELECT '${text}';`);
+    const { errors } = await bench.run(["sql", ["BEGIN;", ...queries, "COMMIT"].join("\n")]);
+    assert.match(errors, /line 3 to line 5:/);
+  });
+
   test("gives each query of a batch the whole limit on size", async (bench) => {
     const lengths = [1, 200_000, 15 * 1024 * 1024 - 100_000, 1];
     const queries = lengths.map((length) => `SELECT printf('%.*c', ${length}, 'x');`);
