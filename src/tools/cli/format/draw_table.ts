@@ -31,6 +31,11 @@ export class TableLayout {
     }
   }
 
+  /** Like `fit`, for `borderlessLine`. Nothing follows the last column, so it needs no width. */
+  fitBorderless(rows: readonly Row[]): void {
+    this.fit(rows.map((row) => row.slice(0, -1)));
+  }
+
   rule(position: keyof typeof JOINTS): string {
     const [left, inner, right] = JOINTS[position];
     return `${left}${this.#widths.map((width) => "─".repeat(width + 2)).join(inner)}${right}\n`;
@@ -42,7 +47,8 @@ export class TableLayout {
   }
 
   borderlessLine(row: Row): string {
-    const cells = row.map((cell, at) => padToWidth(cell, this.#widths[at]!));
+    const lastAt = row.length - 1;
+    const cells = row.map((cell, at) => at === lastAt ? cell : padToWidth(cell, this.#widths[at]!));
     return `${cells.join("  ").trimEnd()}\n`;
   }
 }
@@ -71,6 +77,6 @@ export function drawTable(
 /** Aligns rows without borders. The result has no final line break. */
 export function alignColumns(rows: readonly Row[]): string {
   const layout = new TableLayout();
-  layout.fit(rows);
+  layout.fitBorderless(rows);
   return rows.map((row) => layout.borderlessLine(row)).join("").slice(0, -1);
 }

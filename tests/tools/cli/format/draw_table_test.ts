@@ -39,9 +39,21 @@ describe("alignColumns", () => {
   it("aligns wide characters, and leaves no space at the end of a line", () => {
     assert.equal(alignColumns([["広い", "a"], ["b", "cd"], ["c", ""]]), "広い  a\nb     cd\nc");
   });
+
+  it("neither measures nor pads the last column, which can hold large values", (t) => {
+    const segment = t.mock.method(Intl.Segmenter.prototype, "segment");
+    assert.equal(alignColumns([["a", "広い"], ["b", "c"]]), "a  広い\nb  c");
+    assert.equal(segment.mock.callCount(), 0);
+  });
 });
 
 describe("displayWidth", () => {
+  it("measures a long text in parts, without splitting a character", (t) => {
+    const segment = t.mock.method(Intl.Segmenter.prototype, "segment");
+    assert.equal(displayWidth(`a${"𠮷".repeat(1_500)}`), 3_001);
+    assert.equal(segment.mock.callCount(), 2);
+  });
+
   it("agrees with string-width in and around the ranges that it measures itself", () => {
     for (const [first, last] of [[0, 0x5ff], [0x2000, 0x206f]] as const) {
       for (let code: number = first; code <= last; code += 1) {

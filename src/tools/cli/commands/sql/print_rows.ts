@@ -209,7 +209,8 @@ async function* alignedChunks(
   let count = 0;
   for await (const batch of batches) {
     const rows = batch.map((row) => row.map(shown));
-    layout.fit([header, ...rows]);
+    if (hasBorders) layout.fit([header, ...rows]);
+    else layout.fitBorderless([header, ...rows]);
     const isFirstBatch = count === 0;
     if (isFirstBatch && hasBorders) {
       yield layout.rule("top") + format(header) + layout.rule("middle");
