@@ -135,6 +135,14 @@ export class ProcessPool {
     return count < this.#readersMax && (count === 0 || this.#fitsProcess(processBytes));
   }
 
+  isOneOfSeveralReaders(worker: Worker): boolean {
+    if (worker.purpose !== "reads") return false;
+    for (const other of this.workers) {
+      if (other !== worker && other.purpose === "reads") return true;
+    }
+    return false;
+  }
+
   /** True if reads wait because of the memory limit. */
   get isShortOfMemory(): boolean {
     return this.#isLoneReadRunning || !this.#hasMemoryForProcess;

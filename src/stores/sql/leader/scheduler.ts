@@ -418,6 +418,7 @@ export class Scheduler {
       storedSql: (handover ?? stream).storedSql,
       progress: handover?.body,
       isTrace: caller.liveRun?.isTrace,
+      yieldsEarly: mayRepeat(job.call) && this.pool.isOneOfSeveralReaders(worker),
     }, { job, mayWrite, isMovable });
     if (pipeline.closesStream && stream === this.lock.holder) this.lock.release(stream);
   }

@@ -41,6 +41,11 @@ export interface RunTask {
   readonly progress?: Uint8Array | undefined;
   /** Returns the keys of a live query instead of its rows (trace_query.ts). No client can set it. */
   readonly isTrace?: boolean | undefined;
+  /**
+   * True for a read beside other reads, which can be repeated alone. It leaves twice the usual
+   * memory free, because several processes can use up one reserve before their watchdogs act.
+   */
+  readonly yieldsEarly?: boolean | undefined;
 }
 
 export type SqlTask =

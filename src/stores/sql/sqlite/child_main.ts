@@ -10,6 +10,7 @@ import {
   guardProcess,
   scriptFile,
   serveInput,
+  setYieldsEarly,
   trackGarbage,
   writeOutput,
 } from "../../../base/runtime/shared/process/script_host.ts";
@@ -73,7 +74,9 @@ const reader = new FrameReader((frame) => {
   abortIfOrphaned();
   const startMs = performance.now();
   opened ??= new Database(scriptFile);
-  const outcome = runTask(decodeTask(frame), opened);
+  const task = decodeTask(frame);
+  setYieldsEarly(task.type === "run" && task.yieldsEarly === true);
+  const outcome = runTask(task, opened);
   const report = encodeReport(outcome, outcome.position ?? opened.walPosition());
   writeOutput(report);
   finishTask();

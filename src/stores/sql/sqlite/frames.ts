@@ -64,6 +64,7 @@ export function encodeTask(task: SqlTask): Uint8Array {
   putUint32(frame, 32, task.statisticsVersion);
   putUint32(frame, 36, task.firstDataVersion);
   frame[40] = Number(task.isTrace === true);
+  frame[41] = Number(task.yieldsEarly === true);
   return frame;
 }
 
@@ -78,6 +79,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
     statisticsVersion: getUint32(frame, 32),
     firstDataVersion: getUint32(frame, 36),
     isTrace: frame[40] === 1,
+    yieldsEarly: frame[41] === 1,
     stream: getUint64(frame, 8),
     session,
     storedSql,

@@ -49,6 +49,17 @@ describe("The watchdog of a SQLite process", () => {
   );
 
   it(
+    "ends a read that can be repeated alone before it reaches the reserve",
+    { skip },
+    inReserve(async (child, setUse) => {
+      setUse(225 * MIB);
+      await child.expect([[SLOW, "300000"]]);
+      await assert.rejects(child.run([GROWING], { yieldsEarly: true }));
+      assert.equal(exceededLimitOf(await child.exited), 256 * MIB);
+    }),
+  );
+
+  it(
     "asks the kernel to end this process before the node",
     { skip },
     inReserve(async (child, _, root) => {

@@ -27,9 +27,9 @@ let garbageBytes = 0;
 
 /**
  * Element 0 is 1 while the script works. Element 1 never changes, and is used to sleep. Element 2
- * counts the finished tasks.
+ * counts the finished tasks. Element 3 is 1 if the task yields early.
  */
-const flags = new Int32Array(new SharedArrayBuffer(12));
+const flags = new Int32Array(new SharedArrayBuffer(16));
 
 /** The input of script_watchdog.ts. */
 export interface WatchdogData {
@@ -77,6 +77,11 @@ function volunteerForOomKill(systemRoot: string): void {
 /** Makes the watchdog measure the growth of this process from here. */
 export function finishTask(): void {
   Atomics.add(flags, 2, 1);
+}
+
+/** If true, the watchdog ends the process at twice the usual reserve. */
+export function setYieldsEarly(yieldsEarly: boolean): void {
+  Atomics.store(flags, 3, Number(yieldsEarly));
 }
 
 /** Blocks the thread for `durationMs`. */

@@ -7,7 +7,7 @@
 import fs from "node:fs";
 import { workerData } from "node:worker_threads";
 import { WORK_RESERVE } from "../../../limits.ts";
-import { spareMemoryBytes } from "../../spare_memory.ts";
+import { reserveBytes, spareMemoryBytes } from "../../spare_memory.ts";
 import { MEMORY_SHORTAGE } from "./memory_shortage.ts";
 import type { WatchdogData } from "./script_host.ts";
 import { SystemMemory } from "./system_memory.ts";
@@ -47,7 +47,10 @@ function exceededLimit(gauge: SystemMemory): number | null {
   const reading = gauge.read();
   spareBytes = spareMemoryBytes(reading, WORK_RESERVE);
   const isCause = hasGrown && task === Atomics.load(flags, 2);
-  return isCause && spareBytes < 0 ? reading!.limitBytes : null;
+  if (!isCause || reading === null) return null;
+  const yieldsEarly = Atomics.load(flags, 3) === 1;
+  const spareBytesMin = yieldsEarly ? reserveBytes(reading.limitBytes, WORK_RESERVE) : 0;
+  return spareBytes < spareBytesMin ? reading.limitBytes : null;
 }
 
 function reasonToEnd(): string | null {
