@@ -128,6 +128,12 @@ export class MemoryBudgets {
     return budgetBytes(budget, this.limitBytes);
   }
 
+  /** False if one message of this size would drive the node into its last free memory. */
+  fitsWithCopies(bytes: number): boolean {
+    if (bytes <= UNCHECKED_BYTES) return true;
+    return REQUEST_COPIES * bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+  }
+
   /** True if the budget may hold `bytes` in total now. */
   fits(budget: Budget, bytes: number): boolean {
     if (bytes <= UNCHECKED_BYTES) return true;

@@ -157,6 +157,19 @@ describe("A leader near its memory limit", () => {
     assert.ok(earlier.length < 20, `${earlier.length} transactions came first`);
   });
 
+  it("delays a transaction until its large result fits", async () => {
+    const { world, store, put, memory } = await MemoryWorld.open();
+    await put("large");
+    memory.otherProcessBytes = 56 * MIB;
+    let hasEnded = false;
+    const read = store.transaction({ then: [{ put: "large", value: "" }, { get: "large" }] })
+      .finally(() => hasEnded = true);
+    await world.pass(1_000);
+    assert.equal(hasEnded, false);
+    memory.otherProcessBytes = 0;
+    assert.equal((await world.settle(read)).succeeded, true);
+  });
+
   it("collects the garbage of large results on a follower", async () => {
     const { world, leader, store, put } = await MemoryWorld.open(3);
     await put("large");

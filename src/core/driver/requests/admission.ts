@@ -47,7 +47,10 @@ const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
 const UPGRADING = "Cannot validate the command while the state machine version is being upgraded";
 
-type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports" | "budgets">;
+type AdmissionOptions = Pick<
+  DriverOptions,
+  "consensus" | "gate" | "limitReports" | "budgets" | "responses"
+>;
 
 interface AdmissionParts {
   readonly leaderContact: LeaderContact;
@@ -218,11 +221,15 @@ export class AdmissionControl {
    * until their clients have read them. Returns null if the result is not large.
    */
   #reserveResult(proposal: Proposal): Proposal | RaftError | null {
-    const { gate, budgets = NO_BUDGETS } = this.#options;
+    const { gate, responses, budgets = NO_BUDGETS } = this.#options;
     const bytes = gate.store.memory?.resultBytesOf?.(proposal.command) ?? 0;
     if (bytes <= SMALL_MESSAGE_BYTES) return null;
-    if (!budgets.fits("pendingResults", this.#pendingResultBytes)) {
-      return new OverloadedError("Cannot accept the command because large results are pending");
+    const hasMemory = budgets.fits("pendingResults", this.#pendingResultBytes) &&
+      responses?.hasRoom("unsentReads") !== false && budgets.fitsWithCopies(bytes);
+    if (!hasMemory) {
+      return new OverloadedError(
+        `Cannot accept the command because the leader has no memory for a result of ${bytes} bytes`,
+      );
     }
     this.#pendingResultBytes += bytes;
     const sink = observedSink(proposal.sink, () => this.#pendingResultBytes -= bytes);
