@@ -31,7 +31,7 @@ import type { QueryOptions } from "../proposer.ts";
 import type { OpenWatch, WatchOpener, WatchReader } from "../watch_opener.ts";
 
 /** The options of {@linkcode KeyValueClient.watch} and {@linkcode KeyValueClient.watchPrefix}. */
-export interface WatchOptions extends Omit<QueryOptions, "spread"> {
+export interface WatchOptions extends QueryOptions {
   /**
    * The first revision to deliver, which may be in the past. Default: only future changes.
    *
@@ -54,6 +54,11 @@ export interface WatchOptions extends Omit<QueryOptions, "spread"> {
    * After the watch has started, it never times out. It keeps reconnecting until you close it.
    */
   readonly timeoutMs?: number;
+  /**
+   * If false, the watch prefers the leader, which learns of a change up to 10 ms before the other
+   * nodes. Default: true, which spreads the watches of a client over all nodes.
+   */
+  readonly spread?: boolean;
   /** If false, waiting for a change does not keep the process alive. Default: true. */
   readonly keepsProcess?: boolean;
 }

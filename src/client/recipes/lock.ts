@@ -370,6 +370,12 @@ export class HeldLock implements LockPlace {
 const BREAK_SUFFIX = "/break";
 
 /**
+ * Locks watch their queue on the leader. A follower learns of a release later, which would delay
+ * each handover, and the client would need another connection for it.
+ */
+const ON_LEADER = { spread: false } as const;
+
+/**
  * Waits until a queue key is deleted. Never times out, even if the cluster is unreachable.
  *
  * @param isHolder True if the key is the caller's own. A break request then also ends the wait, and
@@ -381,7 +387,7 @@ async function waitForKeyDeletion(
   signal: AbortSignal,
   isHolder = false,
 ): Promise<void> {
-  const options = { signal, timeoutMs: Infinity };
+  const options = { signal, timeoutMs: Infinity, ...ON_LEADER };
   for (;;) {
     try {
       await using watch = store.watchPrefix(key, { ...options, keepsProcess: !isHolder });
@@ -409,7 +415,7 @@ async function waitForAnyDeletion(
 ): Promise<void> {
   // A watch of one key is not woken by the rest of the queue.
   if (entries.length === 1) return await waitForKeyDeletion(store, entries[0]!.key, signal);
-  const options = { signal, timeoutMs: Infinity };
+  const options = { signal, timeoutMs: Infinity, ...ON_LEADER };
   const keys = new Set(entries.map(({ key }) => key));
   try {
     await using watch = store.watchPrefix(`${name}/`, options);

@@ -11,6 +11,7 @@ import {
 } from "../../../src/client/recipes/lock.ts";
 import { AbortedError, NoQuorumError } from "../../../src/base/errors.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const TTL_MS = 6_000;
@@ -72,6 +73,35 @@ describe("acquireLock", () => {
     assert.deepEqual(order, ["one", "two", "three", "four"]);
     assert.deepEqual(tokens, [...tokens].sort((a, b) => a - b));
     assert.deepEqual(await world.outcomeOf(lockPlaces(reader.store, "a")), []);
+  });
+
+  it("watches on the leader, as a waiter and as the holder", async () => {
+    const world = new RecipeWorld(1);
+    const first = ok(await world.outcomeOf(waitFor(world.client("first"))));
+    const waiter = world.client("waiter");
+    const watchPrefix = waiter.store.watchPrefix.bind(waiter.store);
+    const spreads: (boolean | undefined)[] = [];
+    waiter.store.watchPrefix = (prefix, options) => {
+      spreads.push(options?.spread);
+      return watchPrefix(prefix, options);
+    };
+    const waiting = waitFor(waiter);
+    await world.pass(300);
+    ok(await world.outcomeOf(first.release()));
+    ok(await world.outcomeOf(waiting));
+    assert.deepEqual(spreads, [false, false]);
+  });
+
+  it("passes the lock on if the leader that serves the waiter's watch is cut off", async () => {
+    const world = new RecipeWorld(3);
+    const first = ok(await world.outcomeOf(waitFor(world.client("first"))));
+    const waiting = waitFor(world.client("waiter"));
+    await world.pass(300);
+    const { leader, nodes } = world.cluster;
+    const others = nodes.filter((node) => node !== leader).map(({ id }) => machineName(id));
+    world.world.network.cut({ from: [machineName(leader!.id)], to: others, bothWays: true });
+    ok(await world.outcomeOf(first.release()));
+    assert.ok(ok(await world.outcomeOf(waiting)).token > first.token);
   });
 
   it("has one holder at a time and fences writes of a former holder", async () => {
