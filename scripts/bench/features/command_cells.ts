@@ -14,8 +14,11 @@ import { type Cell, numberedKey, runMany, type Side, SMALL_VALUE_BYTES } from ".
 import { EtcdCalls, sideOf } from "./etcd_calls.ts";
 import type { Target, Testbed } from "./testbed.ts";
 
-/** A waiting command may still load code after it has joined the queue. */
-const WAITER_START_MS = 1_000;
+/**
+ * A waiting command may still load code after it has joined the queue, and it restores its JIT
+ * thresholds after one second.
+ */
+const WAITER_START_MS = 1_500;
 
 function getCell(name: string, isSecured: boolean): Cell {
   return {
