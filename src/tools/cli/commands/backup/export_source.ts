@@ -4,14 +4,7 @@
  * @module
  */
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import {
-  configurable,
-  keyFile,
-  optional,
-  type SettingValues,
-  text,
-} from "../../../../core/config/settings.ts";
-import { storeSettings } from "../../../../core/config/store_settings.ts";
+import type { SettingValues } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
 import {
@@ -27,31 +20,11 @@ import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
 import { type ProgressCallback, withProgress } from "../../output/progress_bar.ts";
-import { atSetting } from "./at_setting.ts";
 import { explainOutage } from "./backup_arguments.ts";
 import { isBucket, openDestination } from "./open_destination.ts";
+import type { sourceSettings } from "./source_settings.ts";
 import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
-
-export const sourceSettings = {
-  from: optional(text({
-    placeholder: "FILE|DIR|URL",
-    summary: "Read a snapshot file, a backup directory or s3://BUCKET/PREFIX",
-    defaultNote: "the cluster",
-  })),
-  file: optional(text({
-    placeholder: "NAME",
-    summary: "The backup to read in that directory or bucket",
-    defaultNote: "the latest",
-  })),
-  at: atSetting,
-  ...storeSettings,
-  ...configurable({
-    backupKey: optional(keyFile({
-      summary: "Key file that decrypts the backup in --from. The export itself is not encrypted",
-    })),
-  }),
-};
 
 export interface SourceOptions extends SettingValues<typeof sourceSettings> {
   /** Like `from`, but always a file. */

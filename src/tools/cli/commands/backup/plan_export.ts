@@ -17,7 +17,7 @@ import {
 import { readBackupContents } from "../../../../server/backup/restore_backup.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ProgressCallback } from "../../output/progress_bar.ts";
-import { parseAt } from "./at_setting.ts";
+import { parseAt } from "./parse_at.ts";
 import type { SourceOptions } from "./export_source.ts";
 import { isBucket, openDestination } from "./open_destination.ts";
 

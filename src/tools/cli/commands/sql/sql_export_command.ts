@@ -14,7 +14,8 @@ import type { ProgressCallback } from "../../output/progress_bar.ts";
 import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
-import { readExportSource, sourceSettings } from "../backup/export_source.ts";
+import { readExportSource } from "../backup/export_source.ts";
+import { sourceSettings } from "../backup/source_settings.ts";
 import { planExport } from "../backup/plan_export.ts";
 import { type Bytes, writeDatabase } from "./write_database.ts";
 
