@@ -129,9 +129,10 @@ function parseStep(json: unknown, condition: Condition | null): Step {
   const fields = expectObject(json, '"stmt"');
   const wantsRows = fields.want_rows ?? true;
   if (typeof wantsRows !== "boolean") throwInvalidField('"want_rows"', "a boolean");
-  const args = fields.packed_args === undefined
+  const packedArgs = fields.packed_args ?? null;
+  const args = packedArgs === null
     ? expectArray(fields.args ?? [], "args").map(parseSqlValue)
-    : parsePackedArguments(fields.packed_args);
+    : parsePackedArguments(packedArgs);
   const namedArgs = expectArray(fields.named_args ?? [], "named_args").map((arg) => {
     const { name, value } = expectObject(arg, "A named argument");
     return [expectString(name, "name"), parseSqlValue(value)] as const;

@@ -193,6 +193,15 @@ describe("wrapQuery", () => {
 });
 
 describe("decodeRequests", () => {
+  it("treats a null in packed_args like an absent field", () => {
+    const decode = (fields: object) => {
+      const stmt = { sql: "SELECT ?", args: [{ type: "text", value: "a" }], ...fields };
+      const json = JSON.stringify({ requests: [{ type: "execute", stmt }] });
+      return decodeRequests(new TextEncoder().encode(json));
+    };
+    assert.deepEqual(decode({ "packed_args": null }), decode({}));
+  });
+
   it("either accepts a randomly mutated pipeline or rejects it with a reason", () => {
     const args = [{ type: "integer", value: "1" }, { type: "blob", base64: "AA" }];
     const stmt = {
