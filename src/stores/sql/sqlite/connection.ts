@@ -46,11 +46,14 @@ const EMULATED_PRAGMAS = ["query_only", "auto_vacuum"];
  * cache must hold more pages than `LARGE_TRANSACTION_FRAMES` in `leader/committer.ts`.
  */
 const PAGE_CACHE_KIB = 2_000;
+const BULK_LENGTH_MAX = 16 * CACHED_LENGTH_MAX;
 
 export class Connection {
   readonly #nativeDatabase: NativeDatabase;
   readonly #internalStatements = new Map<string, NativeStatement>();
   readonly #statementCache = new StatementCache();
+  /** The last large write of a transaction, because a bulk load repeats it for each batch. */
+  readonly #bulkCache = new StatementCache();
   #pagesMax = 0;
   #isWritable = true;
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
@@ -276,8 +279,9 @@ export class Connection {
     // A cached statement finds a new schema only when it runs, which resets `defer_foreign_keys`.
     const isCachedKind = isControl ||
       ((kind === "query" || kind === "change") && !this.defersNextTransaction);
-    const isCached = !isFresh && isCachedKind && sql.length + boundBytes <= CACHED_LENGTH_MAX;
-    const cached = isCached ? this.#statementCache.get(sql) : undefined;
+    const cache = !isFresh && isCachedKind ? this.#cacheFor(kind, sql.length + boundBytes) : null;
+    const cached = cache?.get(sql);
+    if (cached === undefined && cache === this.#bulkCache) cache.shrink(0);
     if (cached === undefined && !isControl) this.#refreshSchema();
     const prepared = cached ?? this.#prepare(sql, kind);
     let hasSucceeded = false;
@@ -288,21 +292,30 @@ export class Connection {
     } finally {
       // A failed statement is never reused, because Node 24 would throw its error once more.
       if (cached !== undefined) {
-        if (!hasSucceeded) this.#statementCache.evict(sql, cached);
-      } else if (isCached && hasSucceeded) this.#statementCache.add(sql, prepared);
+        if (!hasSucceeded) cache!.evict(sql, cached);
+      } else if (cache !== null && hasSucceeded) cache.add(sql, prepared);
       else discardStatement(sql, prepared, boundBytes);
     }
+  }
+
+  /** `length` includes the arguments. Returns null if the statement is too large to keep. */
+  #cacheFor(kind: Statement["kind"], length: number): StatementCache | null {
+    if (length <= CACHED_LENGTH_MAX) return this.#statementCache;
+    const mayBeBulkLoad = kind === "change" && this.isForWrites && this.isInTransaction;
+    return mayBeBulkLoad && length <= BULK_LENGTH_MAX ? this.#bulkCache : null;
   }
 
   /** Frees the cached pages and most cached statements. */
   shrinkCaches(): void {
     this.#statementCache.shrink();
+    this.#bulkCache.shrink(0);
     this.#nativeDatabase.exec("PRAGMA shrink_memory");
   }
 
   /** Returns false if the connection must be closed instead. */
   reset(): boolean {
     try {
+      this.#bulkCache.shrink(0);
       if (this.isInTransaction) this.queryRow("ROLLBACK");
       return !this.#mayHaveLocalState;
     } catch {
@@ -313,6 +326,7 @@ export class Connection {
   close(): void {
     // An open statement could keep the connection open.
     this.#statementCache.close();
+    this.#bulkCache.close();
     for (const prepared of this.#internalStatements.values()) prepared.close?.();
     this.#nativeDatabase.close();
   }

@@ -13,12 +13,10 @@
  * @module
  */
 import { type CsvField, fieldText } from "./csv_fields.ts";
-import { fitsFloat, isInt64, NUMBER, THOUSANDS_WITH_DOT } from "./csv_values.ts";
+import { fitsFloat, isInt64, NUMBER, SHORT_INTEGER, THOUSANDS_WITH_DOT } from "./csv_values.ts";
 
 /** A number within this many first rows suggests that the user expects a numeric column. */
 const SAMPLE_ROWS = 20;
-/** Every integer of this length is below 2^53. */
-const SAFE_DIGITS_MAX = 15;
 const INTEGER = /^(0|-?[1-9]\d*)$/;
 /** A leading zero marks an identifier, such as a postal code. */
 const IDENTIFIER = /^0\d+$/;
@@ -145,11 +143,11 @@ class NumberDetector {
   add(text: string, line: number): void {
     // One such value makes the column TEXT, whatever follows.
     if (this.#firstNonNumber !== undefined) return;
+    // A short integer is no evidence for any of the questions below.
+    if (SHORT_INTEGER.test(text)) return;
     const isInteger = INTEGER.test(text);
     const isNumber = isInteger ? isInt64(text) : DECIMAL.test(text) && fitsFloat(text);
     if (!isNumber) this.#firstNonNumber = { line, text };
-    // A short integer is no evidence for any of the questions below.
-    if (isInteger && text.length <= SAFE_DIGITS_MAX && text[0] !== "-") return;
     this.#hasLargeInteger ||= isInteger && !Number.isSafeInteger(Number(text));
     this.#mayHaveCode ||= /e/i.test(text) && !PRINTED_EXPONENT.test(text);
     this.#mayGroupWithDots &&= isInteger || THOUSANDS_WITH_DOT.test(text);
@@ -183,6 +181,7 @@ export class InferredType {
   #firstInexact: Cell | undefined;
   #rowCount = 0;
   #hasValues = false;
+  #hasOnlyIntegers = false;
   #hasNumberInSample = false;
 
   /** `mayGroupWithDots` is true if the file may write a thousand as `1.000`. */
@@ -200,8 +199,11 @@ export class InferredType {
     if (this.#rowCount <= SAMPLE_ROWS) this.#hasNumberInSample ||= resemblesNumber(text);
     this.#detector.add(text, line);
     if (this.#firstInexact !== undefined) return;
+    // The column has had only integers, so one more rules out no type.
+    if (this.#hasOnlyIntegers && SHORT_INTEGER.test(text)) return;
     if (this.#exactTypes.every((type) => printsBack(field, type))) return;
     this.#exactTypes = this.#exactTypes.filter((type) => printsBack(field, type));
+    this.#hasOnlyIntegers = this.#exactTypes[0] === "INTEGER";
     if (this.#exactTypes.length === 0) this.#firstInexact = { line, text };
   }
 

@@ -19,6 +19,8 @@ const INT64_DIGITS_MAX = 19;
 /** A floating-point number always keeps this many digits. */
 const EXACT_DIGITS_MAX = 15;
 const PLAIN_DECIMAL = /^-?\d+(?:\.\d+)?$/;
+/** The most common number. Every numeric column stores it exactly. */
+export const SHORT_INTEGER: RegExp = /^(?:0|[1-9]\d{0,14})$/;
 const INTEGER_UP_TO_19_DIGITS = /^\s*[-+]?0*\d{1,19}\s*$/;
 const EXPONENT_OR_POINT = /e.*|\./gi;
 const WITHOUT_OUTER_ZEROS = /[1-9](\d*[1-9])?/;
@@ -92,6 +94,7 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   // A type such as DATE has numeric affinity too, but text is normal there, and needs no warning.
   const expectsNumbers = affinity !== "NUMERIC" || /NUM|DEC|BOOL/i.test(type);
   return (text, { warn, losesDigits }) => {
+    if (affinity !== "REAL" && typeof text === "string" && SHORT_INTEGER.test(text)) return text;
     if (typeof text !== "string" || !NUMBER.test(text)) {
       if (expectsNumbers) warn("is not a number, and was stored as text");
       return fieldText(text);
