@@ -226,6 +226,7 @@ class TransactionExecution {
    * and those between two writes, whose content no revision has.
    */
   *planWholeRanges(plan: TransactionPlan): LongWork<void> {
+    if (plan.steps.every(({ type }) => type === "put" || type === "delete")) return;
     const steps = flatSteps(plan);
     const destroysValue = (write: WriteStep): boolean =>
       write.type === "delete" || this.#data.table.find(write.key) !== NO_ENTRY;

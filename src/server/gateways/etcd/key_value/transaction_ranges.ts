@@ -32,6 +32,7 @@ export async function completeRanges(
   transaction: KvTransaction,
   found: KvTransactionResult,
 ): Promise<KvTransactionResult> {
+  if (found.results.every(({ type }) => type === "put" || type === "delete")) return found;
   const steps = executedSteps(transaction, found);
   const completed = new Map<KvOperationResult, KvOperationResult>();
   try {
