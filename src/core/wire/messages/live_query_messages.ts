@@ -16,6 +16,7 @@ export interface LiveMessage {
 
 const HEAD = /^live (\d{1,16}) /;
 const HEAD_BYTES_MAX = 22;
+const FIRST_BYTE = "l".charCodeAt(0);
 
 export function encodeLiveMessage({ index, body }: LiveMessage): Uint8Array {
   const head = `live ${index} `;
@@ -30,6 +31,8 @@ export function encodeLiveMessage({ index, body }: LiveMessage): Uint8Array {
  * bytes. The body shares the memory of `bytes`.
  */
 export function decodeLiveMessage(bytes: Uint8Array): LiveMessage | null {
+  // Every watch of a key passes here, and should not pay for a view and a string.
+  if (bytes[0] !== FIRST_BYTE) return null;
   const start = bytes.subarray(0, HEAD_BYTES_MAX);
   const head = HEAD.exec(Reflect.apply(String.fromCharCode, null, start));
   return head && { index: Number(head[1]), body: bytes.subarray(head[0].length) };

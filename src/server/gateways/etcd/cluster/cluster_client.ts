@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { RaftError } from "../../../../base/errors.ts";
 import type { Authorizer, Requests, WatchSink } from "../../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../../core/driver/requests/unread_events.ts";
 import type { Random } from "../../../../base/runtime/runtime.ts";
@@ -147,20 +148,7 @@ export class ClusterClient implements EtcdClient {
     listener: WatchListener,
     { isCaughtUp = false }: { readonly isCaughtUp?: boolean } = {},
   ): OpenWatch {
-    const sink: WatchSink = {
-      authorizer: this.#retryLoop.authorizer,
-      clientName: this.#retryLoop.clientName,
-      connection: this.#connection,
-      get canAcceptMore(): boolean {
-        return listener.canAcceptMore;
-      },
-      watchEvent: (_, bytes) => {
-        const result = decodeNotification(bytes);
-        if (result.type === "invalid") listener.failed(invalidError(result.message));
-        else listener.notify(result);
-      },
-      watchFailed: (_, error) => listener.failed(raftErrorToEtcd(error)),
-    };
+    const sink = new ListenerSink(listener, this.#retryLoop, this.#connection);
     // A watch with a start revision gets the same events on every node, so it can start locally. A
     // watch that starts "now" needs a linearizable read to find the current revision. If there is
     // no leader, it starts locally instead of waiting, as in etcd.
@@ -190,6 +178,39 @@ export class ClusterClient implements EtcdClient {
    */
   get #isBehindClientWrite(): boolean {
     return this.node.appliedIndex < this.lastWriteIndex;
+  }
+}
+
+/** Passes the events of one watch to its listener. A literal with a getter is slow to create. */
+class ListenerSink implements WatchSink {
+  readonly authorizer: Authorizer | null;
+  readonly clientName: string | undefined;
+  readonly connection: WatchConnection | undefined;
+  readonly #listener: WatchListener;
+
+  constructor(
+    listener: WatchListener,
+    { authorizer, clientName }: Pick<ListenerSink, "authorizer" | "clientName">,
+    connection: WatchConnection | undefined,
+  ) {
+    this.authorizer = authorizer;
+    this.clientName = clientName;
+    this.connection = connection;
+    this.#listener = listener;
+  }
+
+  get canAcceptMore(): boolean {
+    return this.#listener.canAcceptMore;
+  }
+
+  watchEvent(_watches: unknown, bytes: Uint8Array): void {
+    const result = decodeNotification(bytes);
+    if (result.type === "invalid") this.#listener.failed(invalidError(result.message));
+    else this.#listener.notify(result);
+  }
+
+  watchFailed(_correlationId: number, error: RaftError): void {
+    this.#listener.failed(raftErrorToEtcd(error));
   }
 }
 

@@ -226,9 +226,7 @@ export function untilChange(
       resolve(revision);
     };
     const watch = new ResumingWatch(client, wanted, {
-      get canAcceptMore() {
-        return canAcceptMore?.() ?? true;
-      },
+      canAcceptMore: () => canAcceptMore?.() ?? true,
       changed: (changes) => {
         const enough = changes.find(isEnough);
         if (enough !== undefined) found(enough.revision);

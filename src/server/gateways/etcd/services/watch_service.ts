@@ -199,9 +199,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     const needsConfirmation = wanted.from === 0 && !isCaughtUp;
     const confirmedCount = needsConfirmation ? this.#receivedCount : this.#confirmedCount;
     const watch: ResumingWatch = new ResumingWatch(client, wanted, {
-      get canAcceptMore() {
-        return responses.canAcceptMore && claimPartialRevisionSlot(client, watch);
-      },
+      canAcceptMore: () => responses.canAcceptMore && claimPartialRevisionSlot(client, watch),
       // With fragmentation, each message is small enough for any client.
       batchBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX

@@ -22,7 +22,8 @@ const CHANGE_BYTES = 160;
 
 /** The methods must not throw or make requests to the node. */
 export interface ResumingWatchListener {
-  readonly canAcceptMore: boolean;
+  /** A method, because a literal with a getter is slow to create. */
+  canAcceptMore(): boolean;
   /** Called once when the watch has started. All changes after `revision` will be delivered. */
   begun?(revision: Index): void;
   /** Size limit for a batch of past changes. A single revision may exceed it. Default: 0. */
@@ -72,7 +73,7 @@ export class ResumingWatch implements WatchListener {
   }
 
   get canAcceptMore(): boolean {
-    return this.#listener.canAcceptMore;
+    return this.#listener.canAcceptMore();
   }
 
   /** Opens the underlying watch, or resumes it after a failure. See `EtcdClient.watch`. */
@@ -159,6 +160,7 @@ export class ResumingWatch implements WatchListener {
   /** Delivers all changes up to and including `revision`. Later changes stay in the buffer. */
   #deliver(revision: Index, changes: readonly KvChange[]): void {
     this.#deliveredRevision = revision;
+    if (changes.length === 0 && this.#bufferedChanges.length === 0) return;
     const isComplete = (change: KvChange): boolean => change.revision <= revision;
     const [first] = this.#bufferedChanges;
     // Otherwise the buffer holds only an incomplete revision, and nothing can be delivered.
