@@ -246,6 +246,7 @@ describe("FrameReader", () => {
           statisticsVersion: 5,
           firstDataVersion: 4e9,
           isTrace: size % 2 === 0,
+          yieldsEarly: size % 3 === 0,
           session: "0,1,0,0,0",
           storedSql: '[[1,"SELECT ž"]]',
           stream,
