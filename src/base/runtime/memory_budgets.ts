@@ -128,7 +128,7 @@ export class MemoryBudgets {
     return budgetBytes(budget, this.limitBytes);
   }
 
-  /** False if one message of this size would drive the node into its last free memory. */
+  /** False if messages of this total size would drive the node into its last free memory. */
   fitsWithCopies(bytes: number): boolean {
     if (bytes <= UNCHECKED_BYTES) return true;
     return REQUEST_COPIES * bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);

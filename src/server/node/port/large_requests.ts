@@ -25,9 +25,6 @@ import type { GarbageCollector } from "../garbage_collector.ts";
 /** A request is large after it has sent this much. Each further such amount is progress. */
 export const LARGE_BODY_BYTES: number = 128 * 1024;
 
-/** A request needs this multiple of its size even if its garbage is collected at once. */
-const CERTAIN_COPIES = 4;
-
 const STALL_MS = 1_000;
 /** After this time, only the end of a body is progress. A slow upload needs its copies only then. */
 const SLOW_UPLOAD_MS = 4_000;
@@ -216,8 +213,7 @@ export class LargeRequests {
 
   /** Always false in an embedded node, which cannot collect its application's garbage. */
   #wouldExhaustMemory(bytes: number): boolean {
-    const reading = this.collector && this.#memory?.read();
-    return !!reading && reading.usedBytes + CERTAIN_COPIES * bytes > reading.limitBytes;
+    return this.collector !== null && !this.#budgets.fitsWithCopies(bytes);
   }
 
   #scheduleCheck(delayMs: number): void {

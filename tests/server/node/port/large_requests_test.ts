@@ -57,7 +57,7 @@ describe("LargeRequests", () => {
     largeRequests.collector = { collect: () => true, collectIfGrown() {}, onTraffic() {} };
     const [large, medium] = [enqueue(), enqueue(100_000)];
     assert.equal(statesOf([large, medium]), "waiting,running");
-    memory.liveBytes = () => 200 * MIB;
+    memory.liveBytes = () => 170 * MIB;
     pass(100);
     assert.equal(large.state, "running");
   });
