@@ -19,6 +19,24 @@ function test(title: string, body: Parameters<typeof withChild>[0]): void {
 }
 
 describe("a stream in a SQLite process", () => {
+  test("repeats a long write of a transaction after a failure and a new schema", async (child) => {
+    const insert = `INSERT INTO bulk (a) VALUES ${Array(4_000).fill("(1)").join()}`;
+    await child.expect([
+      ["BEGIN"],
+      ["CREATE TABLE bulk (a)"],
+      [insert],
+      [insert],
+      ["ALTER TABLE bulk ADD b DEFAULT 1"],
+      [insert],
+      ["ALTER TABLE bulk RENAME a TO c"],
+      [insert, "SQLITE_ERROR"],
+      ["ALTER TABLE bulk RENAME c TO a"],
+      [insert],
+      ["COMMIT"],
+      ["SELECT sum(b) FROM bulk", "16000"],
+    ]);
+  });
+
   test(
     "keeps defer_foreign_keys if a statement fails because of a new schema",
     async (child, { start }) => {
