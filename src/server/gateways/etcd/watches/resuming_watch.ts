@@ -183,6 +183,7 @@ export class ResumingWatch implements WatchListener {
   }
 
   #clearBuffer(): void {
+    if (this.#bufferedChanges.length === 0) return;
     this.#bufferedChanges = [];
     this.#bufferedBytes = 0;
     this.#bufferedRevisionCount = 0;
