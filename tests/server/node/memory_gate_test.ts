@@ -276,8 +276,10 @@ describe("A cluster with memory limits", () => {
       // Without a history, the servers free deleted entries early, each at its own time.
       if (step === 60) await world.settle(store.keepHistory({ changesMax: 1, bytesMax: MIB }));
       const key = `key/${prng.range(0, 40)}`;
+      // A node without free memory would delay a larger request, instead of passing it to the gate.
+      const value = VALUE.subarray(0, 250_000 - prng.range(0, 9_000));
       if (prng.chance(0.2)) await world.settle(store.delete(key));
-      else outcomes.add(await world.accepts(store.put(key, VALUE.subarray(prng.range(0, 9_000)))));
+      else outcomes.add(await world.accepts(store.put(key, value)));
       await world.pass(prng.range(0, 200));
     }
     await world.pass(2_000);
