@@ -65,7 +65,8 @@ export interface MemoryDemand {
 export const HEAP: MemoryPool = { growthFor: (bytes) => bytes };
 
 const UNIT_BYTES = 16;
-const SLOT_BYTES_MAX = 16 * 1024;
+/** This holds a value of 16 KiB with its key, which is a common size. A dedicated page wastes more. */
+const SLOT_BYTES_MAX = 17 * 1024;
 
 const SLOT_BYTES_MIN = 64;
 /** Slot sizes grow by `UNIT_BYTES` up to this size, and by one eighth above it. */
@@ -82,7 +83,7 @@ const SLOT_MASK = (1 << SLOT_BITS) - 1;
 const PAGE_BYTES = UNIT_BYTES << SLOT_BITS;
 const DEDICATED_BITS = 26;
 const DEDICATED_MASK = (1 << DEDICATED_BITS) - 1;
-/** For values of 16 KiB or more, these pages hold at least 1 TiB. */
+/** For values that fit no slot, these pages hold at least 1 TiB. */
 const DEDICATED_MAX = 1 << DEDICATED_BITS;
 /** These slot pages hold about 63 GiB. Higher page numbers mark dedicated pages. */
 const PAGES_MAX = 2 ** (32 - SLOT_BITS) - 2 ** (DEDICATED_BITS - SLOT_BITS);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EntryPages } from "../../../src/stores/key_value/entry_pages.ts";
 
-const LARGE_BYTES = 17_000;
+const LARGE_BYTES = 18_000;
 
 test("large values do not use the pages reserved for small values", () => {
   const pages = new EntryPages(3);
