@@ -80,6 +80,9 @@ const SHARES = {
 
 export type Budget = keyof typeof SHARES;
 
+/** Beyond these budgets, even a single request fails, so they may use the reserve for such requests. */
+const FAILING_BUDGETS: readonly Budget[] = ["unsentResults", "ranges", "watchBatches"];
+
 const GUARANTEED_PART = 1 / 8;
 
 /** Other budgets and garbage need the free memory too, so one budget may take only this part. */
@@ -139,8 +142,7 @@ export class MemoryBudgets {
     if (bytes <= UNCHECKED_BYTES) return true;
     const bytesMax = this.bytesMax(budget);
     if (bytes <= GUARANTEED_PART * bytesMax) return true;
-    // A dropped result is lost, whereas other work can wait or be repeated.
-    const reserve = budget === "unsentResults" ? WORK_RESERVE : BUFFER_RESERVE;
+    const reserve = FAILING_BUDGETS.includes(budget) ? WORK_RESERVE : BUFFER_RESERVE;
     const spareBytes = spareMemoryBytes(this.#gauge?.read(), reserve);
     return bytes <= Math.min(bytesMax, SPARE_PART * spareBytes);
   }

@@ -28,6 +28,12 @@ describe("A node of 256 MiB", () => {
     assert.deepEqual([fitting(50), fitting(230)], [[4, 5, 32], [4]]);
   });
 
+  it("reads a range while the state is full, but opens only the guaranteed watches", () => {
+    const { budgets } = smallNode(175);
+    const fitting = [budgets.fits("ranges", 8 * MIB), budgets.fits("watches", 8 * MIB)];
+    assert.deepEqual(fitting, [true, false]);
+  });
+
   it("counts logged commands until they are applied, and still accepts a renewal", () => {
     const proposals = new Proposals(smallNode(50).budgets);
     const rejected: string[] = [];
