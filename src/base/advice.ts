@@ -5,6 +5,7 @@
  * @module
  */
 import { hostOf } from "./address.ts";
+import { shellQuote } from "./shell_quote.ts";
 import type { Address, NodeId } from "./types.ts";
 
 /**
@@ -250,10 +251,4 @@ export const REMOTE_TLS_ONLY =
 /** Marks a text as received, because "this node" in it means the sender. */
 export function markAsRemoteText(text: string): string {
   return `the remote node responded: ${text}`;
-}
-
-/** Quotes a shell argument if necessary. Control characters become `?`. */
-export function shellQuote(path: string): string {
-  if (/^[\w%+=:,./@-]+$/.test(path)) return path;
-  return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;
 }

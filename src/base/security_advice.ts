@@ -1,5 +1,6 @@
 /** Advice for errors about certificates, plaintext connections and access rules. */
-import { cliOnlyAdvice, shellQuote, type Words } from "./advice.ts";
+import { cliOnlyAdvice, type Words } from "./advice.ts";
+import { shellQuote } from "./shell_quote.ts";
 import { ANY_ID, type NodeId } from "./types.ts";
 
 /** Returns the advice for a node whose certificate is invalid or was issued for another node. */

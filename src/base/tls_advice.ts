@@ -1,5 +1,6 @@
 /** Adds TLS and store flags to the `raft start` commands that errors and reports suggest. */
-import { shellQuote, tlsFlagsFor } from "./advice.ts";
+import { tlsFlagsFor } from "./advice.ts";
+import { shellQuote } from "./shell_quote.ts";
 import { MachineKind } from "./types.ts";
 
 const START_COMMAND = /(?:^|: )(?:env -i \S+ )?raft start (?:--data \S+ )?--id (\S+)/;

@@ -1,6 +1,7 @@
 /** Advice for a stale snapshot that lacks entries of the log of its node. */
-import { cliOnlyAdvice, shellQuote, type Words } from "../../base/advice.ts";
+import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
 import { flagsText, secretFileIn, withSecretFile } from "../../base/tls_advice.ts";
 

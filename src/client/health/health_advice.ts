@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX, shellQuote } from "../../base/advice.ts";
+import { COPY_SETTINGS_FIX } from "../../base/advice.ts";
 import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import { action, asAlternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";

@@ -1,11 +1,6 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
-import {
-  cliOnlyAdvice,
-  NEW_SERVER_FIX,
-  shellQuote,
-  START_ONCE,
-  type Words,
-} from "../../base/advice.ts";
+import { cliOnlyAdvice, NEW_SERVER_FIX, START_ONCE, type Words } from "../../base/advice.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import {
   flagsText,

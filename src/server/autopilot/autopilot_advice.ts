@@ -1,5 +1,5 @@
 /** Advice for problems that the autopilot cannot repair. */
-import { shellQuote } from "../../base/advice.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import { formatDuration } from "../../core/config/units.ts";
 
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +

@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { shellQuote, type Words } from "../../base/advice.ts";
+import type { Words } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type LostPeriod, lostPeriodText } from "../../base/recovery_record.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { Backup } from "./backup_names.ts";
 
 export const NO_ARCHIVE_FIX: Words = {

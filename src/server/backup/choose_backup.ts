@@ -4,9 +4,9 @@
  * @module
  */
 import { baseName } from "../../base/runtime/file_path.ts";
-import { shellQuote } from "../../base/advice.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import { ambiguityAdvice } from "./backup_advice.ts";
 import { type Backup, backupsInListing, clusterFilePrefix } from "./backup_names.ts";
 import type { Destination } from "./destination.ts";

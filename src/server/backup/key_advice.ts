@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { shellQuote, type Words } from "../../base/advice.ts";
+import type { Words } from "../../base/advice.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 
 export const KEY_FILE_FIX: Words = {
   program: "pass the text of a key file from raft backup keygen as the option key, not its path",

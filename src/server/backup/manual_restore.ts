@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { shellQuote } from "../../base/advice.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
 import type { Replay } from "./archive_entries.ts";
 import { listRecent } from "./archive_listing.ts";

@@ -15,8 +15,8 @@
  *
  * @module
  */
-import { shellQuote } from "../../base/advice.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { Index } from "../../base/types.ts";
 import { parseDuration } from "../../core/config/units.ts";
 import { type Archive, nearestPoints, startingBackup } from "./archive.ts";

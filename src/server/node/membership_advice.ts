@@ -12,9 +12,9 @@ import {
   libraryStartAdvice,
   NEW_SERVER_FIX,
   setAddressCommand,
-  shellQuote,
   type Words,
 } from "../../base/advice.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 
 function joinAdvice(

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { shellQuote, type Words } from "../../base/advice.ts";
+import type { Words } from "../../base/advice.ts";
+import { shellQuote } from "../../base/shell_quote.ts";
 import type { NodeId } from "../../base/types.ts";
 
 export function clusterCertificateFix(cluster: string): Words {

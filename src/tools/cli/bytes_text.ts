@@ -9,6 +9,7 @@ import { TooLargeError } from "../../base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { escapeBytes, toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
 import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
+import { singleQuote } from "../../base/shell_quote.ts";
 
 const SHOWN_MAX = 60;
 
@@ -83,7 +84,7 @@ export function printableValue(bytes: Uint8Array): string {
 export function shellWord(bytes: Uint8Array): string {
   const text = toText(bytes);
   if (text !== null && /^[\w%+=:,./@][\w%+=:,./@-]*$/.test(text)) return text;
-  if (text !== null && printable(bytes) === text) return `'${text.replaceAll("'", "'\\''")}'`;
+  if (text !== null && printable(bytes) === text) return singleQuote(text);
   const characters = Array.from(
     bytes,
     (byte) =>

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../base/advice.ts";
 import type {
   FindingCode,
   HealthAction,
@@ -13,6 +12,7 @@ import type {
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capitalize } from "../../incident/report/wording.ts";
 import { formatNodeIds } from "../parts/sentences.ts";
+import { shellQuote } from "../../../base/shell_quote.ts";
 import { credentialFlags, startFlagsText } from "../../../base/tls_advice.ts";
 
 /**

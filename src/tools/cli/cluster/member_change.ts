@@ -4,12 +4,7 @@
  *
  * @module
  */
-import {
-  COPY_SETTINGS_FIX,
-  describeConflict,
-  shellQuote,
-  suggestNodeId,
-} from "../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -21,6 +16,7 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import { counted, formatNodeIds, isOrAre } from "../../../base/counted.ts";
 import { cliFixLines, RefusedError, UnknownOutcomeError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
+import { shellQuote } from "../../../base/shell_quote.ts";
 import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { MemberAction, MemberChange } from "../../../core/wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";

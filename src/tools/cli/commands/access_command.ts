@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { shellQuote } from "../../../base/advice.ts";
 import { isSameBytes } from "../../../base/bytes.ts";
 import { choice, data, optional, settings, text, toggle } from "../../../core/config/settings.ts";
 import { RefusedError } from "../../../base/errors.ts";
+import { shellQuote } from "../../../base/shell_quote.ts";
 import type { KvAccessResult, KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import { keyFieldsAs, printable, toBytes } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";

@@ -36,7 +36,8 @@ import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/draw_table.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
-import { cliText, COPY_SETTINGS_FIX, shellQuote, tlsFlagsFor } from "../../../base/advice.ts";
+import { cliText, COPY_SETTINGS_FIX, tlsFlagsFor } from "../../../base/advice.ts";
+import { shellQuote } from "../../../base/shell_quote.ts";
 import {
   isRescueCopy,
   rescueCopyFlags,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shellQuote } from "../../../base/advice.ts";
+import { shellQuote } from "../../../base/shell_quote.ts";
 import { keyFile, optional, settings } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { newSecret } from "../../../core/transport/cluster_secret.ts";

@@ -2,6 +2,7 @@
 import { globalSettings } from "../../../core/config/global_settings.ts";
 import { fieldsOf, type SettingField, visibleFields } from "../../../core/config/settings.ts";
 import type { LineCompletion } from "../../../base/runtime/process.ts";
+import { singleQuote } from "../../../base/shell_quote.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { shownFlags } from "./flag_sections.ts";
 import { helpTopics } from "./help.ts";
@@ -189,7 +190,7 @@ complete -F _raft raft
 
 function zshList(words: CompletionNode["words"]): string {
   const quoted = words.map(([word, summary]) => summary === "" ? word : `${word}:${summary}`);
-  return `(${quoted.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")})`;
+  return `(${quoted.map(singleQuote).join(" ")})`;
 }
 
 function zshFlags(fields: readonly SettingField[]): string {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { singleQuote } from "../../../../base/shell_quote.ts";
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { LiveTables } from "../../../../core/wire/messages/live_data.ts";
@@ -183,5 +184,5 @@ function Query({ token, toCommand }: DataProps): JSX.Element {
  * a space before it.
  */
 function sqlCommand(sql: string): string {
-  return `raft sql '${sql.replace(/^-/, " -").replaceAll("'", "'\\''")}'`;
+  return `raft sql ${singleQuote(sql.replace(/^-/, " -"))}`;
 }

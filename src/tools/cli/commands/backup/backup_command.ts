@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { periodsOf } from "../../../../server/backup/archive.ts";
 import { listOutline } from "../../../../server/backup/archive_listing.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
@@ -38,6 +37,7 @@ import { NotFoundError } from "../../../../base/errors.ts";
 import { BACKUP_EVERY_MS_MIN } from "../../../../base/limits.ts";
 import type { LogFields } from "../../../../core/observability/logger.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { type Cluster, connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";

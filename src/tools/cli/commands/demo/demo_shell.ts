@@ -7,10 +7,10 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { CommandContext } from "../../command.ts";
 import { runBatch } from "../shell/run_batch.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import type { Address } from "../../../../base/types.ts";
 import type { ConnectedCluster } from "../../cluster_client.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";

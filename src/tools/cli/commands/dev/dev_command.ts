@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { type Cluster, connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";

@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
 import { isOtherCodeFix, withoutQuorumSteps } from "../../../../base/message_text.ts";
 import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
@@ -22,6 +21,7 @@ import { describeVersions } from "../../../../core/state_machine/versioned_state
 import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { isFromWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../../../base/note_codes.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
 import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { confirmVerdict } from "../../cluster/cluster_health.ts";

@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import {
   type HostAndPort,
   isLocalhost,
@@ -18,6 +17,7 @@ import {
 import { hostNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourceIpsFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import type { Address } from "../../../../base/types.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX, shellQuote } from "../../../../base/advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import {
   flagsText,
   SECRET_PLACEHOLDER,

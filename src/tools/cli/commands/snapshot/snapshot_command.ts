@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { baseName } from "../../../../base/runtime/file_path.ts";
 import { describeKind } from "../../../../core/state_machine/state_machine_advice.ts";
 import { parseBackupName } from "../../../../server/backup/backup_names.ts";
@@ -18,6 +17,7 @@ import { formatDuration, formatSize } from "../../../../core/config/units.ts";
 import { counted } from "../../../../base/counted.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { Sha256 } from "../../../../base/runtime/sha256.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { restoreDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { readBackupInfo, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../../../core/storage/snapshots/snapshot_format.ts";

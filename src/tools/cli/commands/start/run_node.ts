@@ -1,9 +1,9 @@
 /** Runs the node of `raft start` until it stops, handles signals and reports readiness. */
-import { shellQuote } from "../../../../base/advice.ts";
 import { AbortedError, errorMessage } from "../../../../base/errors.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
 import { withFindAdvice } from "./find_advice.ts";

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
@@ -14,6 +13,7 @@ import {
   POSSIBLE_ALIAS,
   tsconfigOf,
 } from "../../../../base/runtime/shared/modules/path_aliases.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { HashMismatchError } from "../../../../core/driver/apply/apply_loop.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { clockFix, renewalCommand } from "../../../../base/security_advice.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../../../base/runtime/shared/tls/private_key.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import {
   formatTimeLeft,
   formatUtcDate,

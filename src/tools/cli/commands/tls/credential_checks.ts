@@ -2,7 +2,6 @@
  * The TLS checks of `raft tls check` and `raft doctor`, for a directory, a single file or the
  * certificate of a running node.
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { type HostAndPort, joinAddress } from "../../../../base/address.ts";
 import { counted } from "../../../../base/counted.ts";
 import { RaftError } from "../../../../base/errors.ts";
@@ -10,6 +9,7 @@ import { baseName } from "../../../../base/runtime/file_path.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../base/runtime/runtime.ts";
 import { readPrivateKey } from "../../../../base/runtime/shared/tls/private_key.ts";
 import { fetchServerChain } from "../../../../base/runtime/shared/tls/served_certificates.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import {
   Credentials,

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { randomHexId } from "../../../../base/runtime/runtime.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { CLUSTER_DEFAULT } from "../../../../base/types.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { Caller } from "../../../../core/wire/messages/hello.ts";

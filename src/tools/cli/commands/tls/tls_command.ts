@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
 import { splitAddress } from "../../../../base/address.ts";
 import {
   duration,
@@ -19,6 +18,7 @@ import {
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
+import { shellQuote } from "../../../../base/shell_quote.ts";
 import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { reportChecks } from "../checks/check_report.ts";
