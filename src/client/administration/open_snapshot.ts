@@ -5,6 +5,7 @@
  * @module
  */
 import { NoQuorumError, UnreachableError } from "../../base/errors.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Address } from "../../base/types.ts";
 import type { Consistency } from "../../core/wire/messages/client_messages.ts";
 import { isFromWitness } from "../../core/wire/messages/node_status.ts";
@@ -53,7 +54,7 @@ export async function openSnapshot(
       const maySucceed = error instanceof NoQuorumError || error instanceof UnreachableError;
       if (!maySucceed || clock.nowMs() + RETRY_PAUSE_MS >= endMs) throw error;
     }
-    await new Promise<void>((resolve) => clock.setTimer(resolve, RETRY_PAUSE_MS));
+    await sleep(clock, RETRY_PAUSE_MS);
   }
 }
 

@@ -7,6 +7,7 @@
 import { assert } from "../../base/assert.ts";
 import { InternalError, InvalidRequestError } from "../../base/errors.ts";
 import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Clock, DialingRuntime } from "../../base/runtime/runtime.ts";
 import type {
   Address,
@@ -196,7 +197,7 @@ async function openStaleSnapshot(
     }
     if (opened.index === previousIndex) throw incompleteStateError(after);
     previousIndex = opened.index;
-    await new Promise<void>((resolve) => clock.setTimer(resolve, REPLAY_PAUSE_MS));
+    await sleep(clock, REPLAY_PAUSE_MS);
   }
 }
 

@@ -11,7 +11,7 @@
 import { StorageError } from "../../../base/errors.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_UNSYNCED_BYTES_MAX } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
-import { nextTurn } from "../../../base/runtime/next_turn.ts";
+import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import type { Clock, File, FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { syncFile } from "../sync_file.ts";
 import { type BackupListener, readBackup } from "./snapshot_file.ts";
@@ -211,7 +211,7 @@ export class TimeSlice {
   async sleep(): Promise<void> {
     const sleepMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
     if (sleepMs < SLEEP_MS_MIN) return await this.yieldNow();
-    await new Promise<void>((resolve) => this.#clock.setTimer(resolve, sleepMs));
+    await sleep(this.#clock, sleepMs);
     this.#beginSlice();
   }
 

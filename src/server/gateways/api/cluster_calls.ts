@@ -7,6 +7,7 @@
  */
 import { AbortedError, NoQuorumError, RaftError, ShutdownError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { Index } from "../../../base/types.ts";
 import { isTemporary } from "../../../client/retry_rule.ts";
 import type { Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
@@ -136,7 +137,7 @@ export class ClusterCalls {
         const waitMsMax = isLargeOverload ? LARGE_OVERLOAD_MS_MAX : API_REQUEST_MS_MAX;
         if (waitedMs >= waitMsMax) throw new NoQuorumError(error.message);
         const delayMs = CALL_RETRY_MS + waitedMs / 10;
-        await new Promise<void>((resolve) => clock.setTimer(resolve, delayMs));
+        await sleep(clock, delayMs);
       }
     }
     throw closedProblem();

@@ -10,6 +10,7 @@ import { NO_TLS } from "../../../base/security_advice.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
 import { type Logger, silentLogger } from "../../../core/observability/logger.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import {
   type ByteStream,
   type ByteStreamHandler,
@@ -191,7 +192,7 @@ export class Port {
     const { clock } = this.runtime;
     const endMs = clock.nowMs() + STOP_GRACE_MS;
     while (streams.some((stream) => this.connections.has(stream)) && clock.nowMs() < endMs) {
-      await new Promise<void>((resolve) => clock.setTimer(resolve, LINGER_CHECK_MS));
+      await sleep(clock, LINGER_CHECK_MS);
     }
   }
 

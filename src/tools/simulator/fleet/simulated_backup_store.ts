@@ -4,6 +4,7 @@
  */
 import { NO_KEYS } from "../../../server/backup/backup_keys.ts";
 import { type Destination, throwIfAborted } from "../../../server/backup/destination.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
 import { simulatedKeys } from "./simulated_cipher.ts";
@@ -74,7 +75,7 @@ export class StoreMount {
     signal: AbortSignal,
   ): Promise<SimulatedBackupStore> {
     throwIfAborted(signal);
-    await new Promise<void>((resolve) => runtime.clock.setTimer(resolve, this.latencyMs));
+    await sleep(runtime.clock, this.latencyMs);
     if (this.state === "mounted") return this.store;
     if (this.state === "unmounted") return this.#mountPoint;
     throw new FileError("ETIMEDOUT", STORE_NAME, `"${STORE_NAME}" is unreachable`);

@@ -12,7 +12,7 @@
  * @module
  */
 import { RANGES_HELD_BYTES_MAX, RANGES_PARALLEL_MAX } from "../../../../base/limits.ts";
-import { nextTurn } from "../../../../base/runtime/next_turn.ts";
+import { nextTurn, sleep } from "../../../../base/runtime/next_turn.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
@@ -155,7 +155,7 @@ export class RangeLimiter {
       if (isRead || heldBytes > this.#lastUnreadBytes) this.#lastUnreadBytes = heldBytes;
       if (heldBytes <= heldBytesMax || this.#idleChecks >= IDLE_CHECKS_MAX) return;
       this.#idleChecks += 1;
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, CHECK_MS));
+      await sleep(clock, CHECK_MS);
     }
   }
 }

@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { sleep } from "../../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { quoteName } from "../../../../stores/sql/text/tokenizer.ts";
@@ -119,7 +120,7 @@ async function awaitWithKeepalives(
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<CheckedCsv> {
   while (!signal.aborted) {
-    const pause = new Promise<void>((resolve) => clock.setTimer(resolve, KEEPALIVE_MS));
+    const pause = sleep(clock, KEEPALIVE_MS);
     const checked = await Promise.race([checking, pause]);
     if (checked) return checked;
     await stream.keepAlive({ timeoutMs });

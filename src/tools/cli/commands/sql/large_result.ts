@@ -11,6 +11,7 @@
  * @module
  */
 import { counted } from "../../../../base/counted.ts";
+import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { type Clock, FileError } from "../../../../base/runtime/runtime.ts";
 import {
   type NativeDatabase,
@@ -370,7 +371,7 @@ async function* inBatches(
       context.info(`${counted(count, "row")} so far`);
     }
     if (host.nowMs() > turnEndMs) {
-      await new Promise<void>((resolve) => clock.setTimer(resolve, 1));
+      await sleep(clock, 1);
       turnEndMs = host.nowMs() + TURN_MS;
     }
     signal.throwIfAborted();
