@@ -57,7 +57,7 @@ const elections: readonly Mutation[] = [
     name: "majority_is_half",
     fault: "half of an even number of voters counts as a majority",
     file: "src/core/consensus/quorum.ts",
-    find: "return Math.floor(voters / 2) + 1;",
+    find: "return majorityOf(voters);",
     replace: "return Math.max(1, Math.ceil(voters / 2));",
   },
 ];

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { majorityOf } from "../../base/majority.ts";
 import type { NodeId } from "../../base/types.ts";
 import { memberLag } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
@@ -29,10 +30,6 @@ export const STORAGE_FAULTS: readonly NoteCode[] = [
   "data_directory_lost",
   "witness_disk",
 ];
-
-function majority(count: number): number {
-  return Math.floor(count / 2) + 1;
-}
 
 /**
  * Returns how many of `ids` can fail while the rest still form a quorum. Negative if `ids` do not
@@ -61,7 +58,7 @@ function quorumMarginAfterFailover(state: ClusterState, ids: readonly NodeId[]):
 
 function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): number {
   if (voters.length === 0) return -1;
-  return voters.filter((id) => ids.includes(id)).length - majority(voters.length);
+  return voters.filter((id) => ids.includes(id)).length - majorityOf(voters.length);
 }
 
 /** Returns the voters that the reference node is connected to, including that node itself. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { formatNodeIds } from "../../base/counted.ts";
+import { majorityOf } from "../../base/majority.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
@@ -82,7 +83,7 @@ export function runningVotersText({ members, newestStatus }: ClusterState): stri
   const are = running === 1 ? "is" : "are";
   const needed = newestStatus.joint
     ? "a majority of the old and of the new voters is"
-    : `${Math.floor(count / 2) + 1} are`;
+    : `${majorityOf(count)} are`;
   return `${running} of ${count} voters ${are} available, ${needed} needed`;
 }
 

@@ -9,6 +9,7 @@
  * @module
  */
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import { majorityOf } from "../../base/majority.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
@@ -109,5 +110,5 @@ function hasSuccessor(
   const others = members.filter(({ id, voter }) => voter && id !== leaderId);
   const voters = [...others, ...standbys.slice(0, 1)];
   const isWorking = ({ id, reachable }: ClusterMember) => reachable && !withoutSpace.includes(id);
-  return others.some(isWorking) && 2 * voters.filter(isWorking).length > voters.length;
+  return others.some(isWorking) && voters.filter(isWorking).length >= majorityOf(voters.length);
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { counted, isOrAre } from "../../base/counted.ts";
+import { majorityOf } from "../../base/majority.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { ProbeFailure } from "./probe_failure.ts";
 
@@ -147,7 +148,7 @@ function formatSummaryLine({ observations, elapsedMs }: RequestReportFields): st
   const reached = voters.filter((observation) => observation.reached);
   const waiting = isFormed ? reached.filter(({ waits }) => waits === true).length : 0;
   const responded = reached.length - waiting;
-  const needed = Math.floor(voters.length / 2) + 1;
+  const needed = majorityOf(voters.length);
   const others = waiting === 0 ? "" : `, and ${waiting} cannot vote until a leader admits them`;
   const suffix = leaderlessMajority(observations).length > 0
     ? ", but none of them is the leader"

@@ -8,13 +8,14 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
+import { majorityOf } from "../../base/majority.ts";
 import type { Configuration, Index, Member, NodeId } from "../../base/types.ts";
 
 type VoteResult = "won" | "lost" | "pending";
 
 export function majority(voters: number): number {
   assert(voters > 0, "cannot compute a majority of zero voters");
-  return Math.floor(voters / 2) + 1;
+  return majorityOf(voters);
 }
 
 /** True if a majority of the voters passes `test`. A joint configuration needs both majorities. */

@@ -15,6 +15,7 @@
  * @module
  */
 import { isSameMembers } from "../../core/consensus/quorum.ts";
+import { majorityOf } from "../../base/majority.ts";
 import {
   type Address,
   ANY_ID,
@@ -164,7 +165,7 @@ function chooseMembers(
   // `--restore-after` has expired for the unreachable addresses, so a majority is enough.
   const hasGivenUp = origin === "backup" &&
     configured.some(({ result }) => result.kind === "unreachable");
-  const needed = hasGivenUp ? Math.floor(expect / 2) + 1 : expect;
+  const needed = hasGivenUp ? majorityOf(expect) : expect;
   if (candidates.length < needed) {
     return { code: "too_few_nodes", found: addressesOf(candidates), needed };
   }

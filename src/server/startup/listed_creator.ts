@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { majorityOf } from "../../base/majority.ts";
 import { type Address, ANY_ID, type InstanceId, type NodeId } from "../../base/types.ts";
 import type { ClusterOrigin } from "./choose_origin.ts";
 import { type StartupDecision, wait } from "./startup_decision.ts";
@@ -63,7 +64,7 @@ function waitIfTooFewPeers(
     probes.some((probe) => probe.address === address && probe.result.kind !== "unreachable");
   const found = peers.filter(({ id, address }) => id === nodeId || isUp(address))
     .map(({ address }) => address);
-  const needed = Math.floor(peers.length / 2) + 1;
+  const needed = majorityOf(peers.length);
   return found.length >= needed ? null : wait({ code: "too_few_nodes", found, needed });
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { majorityOf } from "../../../base/majority.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
@@ -62,7 +63,7 @@ export class UsageMeter {
       const disks = votingServers(consensus.configuration)
         .flatMap(({ id }) => id === consensus.nodeId ? this : transport.stateOf(id) ?? [])
         .map(({ diskBytes = Infinity }) => diskBytes).sort((a, b) => b - a);
-      const quorum = disks.slice(0, Math.floor(consensus.configuration.voters.length / 2) + 1);
+      const quorum = disks.slice(0, majorityOf(consensus.configuration.voters.length));
       await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum), freeBytes);
     }
   }

@@ -15,6 +15,7 @@ import { isLoopback, isWildcard, parseAddress } from "../../../core/config/addre
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { counted, formatNodeIds, isOrAre } from "../../../base/counted.ts";
 import { cliFixLines, RefusedError, UnknownOutcomeError } from "../../../base/errors.ts";
+import { majorityOf } from "../../../base/majority.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { shellQuote } from "../../../base/shell_quote.ts";
 import type { Address, Index, NodeId } from "../../../base/types.ts";
@@ -261,7 +262,7 @@ function quorumErrorWithoutMember(membership: Membership, id: NodeId): CommandFa
     !reachable || behind.includes(id) || hasFault(id)
   );
   const up = others.length - down.length;
-  const needed = Math.floor(others.length / 2) + 1;
+  const needed = majorityOf(others.length);
   if (up >= needed) return null;
   const broken = down.filter(({ id, reachable }) => reachable && hasFault(id));
   const error = new RefusedError(

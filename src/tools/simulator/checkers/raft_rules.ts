@@ -412,6 +412,7 @@ function majoritiesOverlap(one: ReadonlySet<string>, other: ReadonlySet<string>)
   return majority(one.size) + majority(other.size) > all.size;
 }
 
+/** Independent of the product's formula, so that a fault in that formula is detected. */
 function majority(count: number): number {
   return Math.floor(count / 2) + 1;
 }

@@ -7,6 +7,7 @@
 import { settings, texts } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { plural } from "../../../../base/counted.ts";
+import { majorityOf } from "../../../../base/majority.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
@@ -81,7 +82,7 @@ export function quorumNotes(
   const side = nodes.largestPartition();
   const down = voters.filter((id) => !side.includes(id));
   const [together, all] = [voters.length - down.length, voters.length];
-  if (2 * together <= all) {
+  if (together < majorityOf(all)) {
     return [
       `no quorum (${together} of ${all} voters connected): writes wait until a majority is back`,
     ];

@@ -14,6 +14,7 @@ import { splitAddress } from "../../../../base/address.ts";
 import type { Leader } from "../../../../client/operations/leader_operation.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { RaftError } from "../../../../base/errors.ts";
+import { majorityOf } from "../../../../base/majority.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import type { WitnessStatus } from "../../../../core/wire/messages/node_status.ts";
@@ -145,7 +146,7 @@ export class DemoTour {
   async #checkWitnessActive(witness: LocalNode, dead: NodeId): Promise<string> {
     const { nodes } = this.#options;
     const left = nodes.nodes.length - 2;
-    if (2 * left > nodes.nodes.length) {
+    if (left >= majorityOf(nodes.nodes.length)) {
       await this.#awaitWitnessIdle(witness);
       return `the witness is idle: the ${left} remaining servers are a majority without it`;
     }
