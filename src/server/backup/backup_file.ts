@@ -5,6 +5,7 @@
  * @module
  */
 import { BACKUP_READ_BYTES } from "../../base/limits.ts";
+import { deriveRuntime } from "../../base/runtime/derive_runtime.ts";
 import type { File, Runtime } from "../../base/runtime/runtime.ts";
 import { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { isAgeFile, type SequentialFile } from "../../core/storage/snapshots/snapshot_file.ts";
@@ -147,7 +148,6 @@ function decryptedFile(
 }
 
 function withVirtualFile(runtime: Runtime, file: ReadFile): Runtime {
-  const { name, version, network, clock, random } = runtime;
   const files = new Proxy(runtime.files, {
     get: (real, key) => {
       const method = Reflect.get(real, key);
@@ -158,5 +158,5 @@ function withVirtualFile(runtime: Runtime, file: ReadFile): Runtime {
       };
     },
   });
-  return { name, version, network, clock, random, files };
+  return deriveRuntime(runtime, { files });
 }

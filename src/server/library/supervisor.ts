@@ -11,6 +11,7 @@ import {
   REPLACE_AFTER_MS_DEFAULT,
   RESTORE_AFTER_MS_DEFAULT,
 } from "../../base/limits.ts";
+import { deriveRuntime } from "../../base/runtime/derive_runtime.ts";
 import type { Routes, Runtime } from "../../base/runtime/runtime.ts";
 import { CLUSTER_DEFAULT } from "../../base/types.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
@@ -160,11 +161,9 @@ async function checkSecret(
   await new Credentials(tls, { network, clock, files, holder: "client" }).read();
 }
 
-/** Copies each field, because a custom runtime may define them as getters. */
 function withAbsoluteDnsNames(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runtime {
-  const { name, version, files, clock, random, memory } = runtime;
   const network = withAbsoluteNames(runtime.network, absoluteNames);
-  return { ...runtime, name, version, files, clock, random, memory, network };
+  return deriveRuntime(runtime, { network });
 }
 
 function discoverySettingsOf(

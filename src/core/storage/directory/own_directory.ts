@@ -20,6 +20,7 @@
  * A race remains between the check and the call. It leaves at most one temporary file, which the
  * next startup removes. The rename to its final name fails, because the source is missing.
  */
+import { deriveRuntime } from "../../../base/runtime/derive_runtime.ts";
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { isFileMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
@@ -52,12 +53,11 @@ export class OwnDirectory {
   #latestCheckNumber = 0;
 
   constructor(runtime: Runtime, path: string, instanceId: string) {
-    const { name, version, network, clock, random } = runtime;
     this.#systemRuntime = runtime;
     this.#path = path;
     this.#instanceId = instanceId;
     this.neededFiles = new NeededFiles(runtime.files, path);
-    this.runtime = { name, version, network, clock, random, files: this.#guardedFileSystem() };
+    this.runtime = deriveRuntime(runtime, { files: this.#guardedFileSystem() });
   }
 
   /**

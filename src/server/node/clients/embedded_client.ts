@@ -7,6 +7,7 @@
  */
 import { joinAddress } from "../../../base/address.ts";
 import { RaftClient } from "../../../client/raft_client.ts";
+import { deriveRuntime } from "../../../base/runtime/derive_runtime.ts";
 import type {
   ByteStream,
   ByteStreamHandler,
@@ -43,8 +44,7 @@ export function createEmbeddedClient(
   node: EmbeddingNode,
   { versioned, network = localNetwork(runtime, node) }: EmbeddingOptions = {},
 ): RaftClient {
-  const { name, version, files, clock, random } = runtime;
-  const inside: Runtime = { name, version, files, clock, random, network };
+  const inside = deriveRuntime(runtime, { network });
   const { address, clusterId } = node;
   const options = { runtime: inside, endpoints: [address], nearest: address, clusterId };
   return versioned === undefined

@@ -17,6 +17,7 @@ import { DeniedError, errorMessage } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
+import { deriveRuntime } from "../../../base/runtime/derive_runtime.ts";
 import type { Clock, Runtime, TlsFacts, TlsOptions } from "../../../base/runtime/runtime.ts";
 import {
   formatTimeLeft,
@@ -79,7 +80,7 @@ export class NodeCertificate {
 
   /** `open` loads the certificate. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
-    const { name, version, network, files, clock, random, memory } = runtime;
+    const { network, files, clock } = runtime;
     this.#options = options;
     this.#clock = clock;
     this.#tasks = new TaskScope(clock);
@@ -102,7 +103,7 @@ export class NodeCertificate {
     });
     const { tlsOptional: isOptional = false } = options;
     const secured = securedNetwork(network, this.#credentials, { isOptional });
-    this.runtime = { name, version, files, clock, random, memory, network: secured };
+    this.runtime = deriveRuntime(runtime, { network: secured });
   }
 
   /** Null until the certificate is loaded. */

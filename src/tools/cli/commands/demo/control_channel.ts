@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { deriveRuntime } from "../../../../base/runtime/derive_runtime.ts";
 import type { InputStream } from "../../../../base/runtime/process.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
@@ -36,7 +37,6 @@ export interface ControlledNode {
  * Input lines that are not commands are ignored.
  */
 export function attachParent(input: InputStream, runtime: Runtime): ControlledNode {
-  const { name, version, files, clock, random, memory } = runtime;
   const network = new PartitionedNetwork(runtime.network);
   const decoder = new TextDecoder();
   let line = "";
@@ -48,5 +48,5 @@ export function attachParent(input: InputStream, runtime: Runtime): ControlledNo
     }
   };
   const stopRequested = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));
-  return { runtime: { name, version, files, clock, random, memory, network }, stopRequested };
+  return { runtime: deriveRuntime(runtime, { network }), stopRequested };
 }
