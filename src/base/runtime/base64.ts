@@ -7,10 +7,6 @@
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const EQUALS_SIGN = 61;
 
-const decoder = new TextDecoder();
-
-const CHARACTERS: Uint8Array = new TextEncoder().encode(ALPHABET);
-
 /** Maps a character code to its 6-bit value, or to 255 if the character is invalid. */
 const DIGITS: Uint8Array = new Uint8Array(128).fill(255);
 for (let digit = 0; digit < 64; digit += 1) DIGITS[ALPHABET.charCodeAt(digit)] = digit;
@@ -18,23 +14,14 @@ for (let digit = 0; digit < 64; digit += 1) DIGITS[ALPHABET.charCodeAt(digit)] =
 DIGITS["-".charCodeAt(0)] = 62;
 DIGITS["_".charCodeAt(0)] = 63;
 
-/** Encodes with padding, five times faster than `btoa`. */
+/** Encodes with padding. It uses the global `Buffer`, so that a command loads no further module. */
 export function toBase64(bytes: Uint8Array): string {
-  const text = new Uint8Array(4 * Math.ceil(bytes.length / 3)).fill(EQUALS_SIGN);
-  let to = 0;
-  for (let at = 0; at < bytes.length; at += 3) {
-    const held = bytes[at]! << 16 | (bytes[at + 1] ?? 0) << 8 | (bytes[at + 2] ?? 0);
-    text[to] = CHARACTERS[held >>> 18]!;
-    text[to + 1] = CHARACTERS[held >>> 12 & 63]!;
-    if (at + 1 < bytes.length) text[to + 2] = CHARACTERS[held >>> 6 & 63]!;
-    if (at + 2 < bytes.length) text[to + 3] = CHARACTERS[held & 63]!;
-    to += 4;
-  }
-  return decoder.decode(text);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 }
 
 /**
- * Decodes standard or URL-safe base64, with or without padding.
+ * Decodes standard or URL-safe base64, with or without padding. The runtime's decoder would skip
+ * invalid characters.
  *
  * @returns The bytes, or the index of the first invalid character if `text` is not base64.
  */

@@ -5,7 +5,9 @@
  * @module
  */
 import { decodeText } from "../../base/bytes.ts";
+import { parseDerValues } from "../../base/der.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
+import { toBase64 } from "../../base/runtime/base64.ts";
 
 export type PemContent = "certificate" | "private key";
 
@@ -133,32 +135,11 @@ function parsePemBlocks(text: string): PemBlock[] {
 }
 
 function derToPemBlock(content: Uint8Array): PemBlock {
-  const tags = derTags(content);
+  const [outermost] = parseDerValues(content);
+  const tags = parseDerValues(outermost?.content)
+    .map(({ tag }) => tag.toString(16).padStart(2, "0")).join(" ");
   const label = DER_FORMS.find(([form]) => form.test(tags))?.[1] ?? "";
-  const characters = Array.from(content, (byte) => String.fromCharCode(byte));
-  return { label, base64: btoa(characters.join("")), isEncrypted: label.startsWith("ENCRYPTED") };
-}
-
-/** Returns the tags of the elements in the outermost sequence. Tolerates a truncated file. */
-function derTags(content: Uint8Array): string {
-  const tags: string[] = [];
-  let { start, end } = derContentRange(content, 0);
-  const outerEnd = Math.min(end, content.length);
-  while (start < outerEnd) {
-    tags.push(content[start]!.toString(16).padStart(2, "0"));
-    ({ end } = derContentRange(content, start));
-    start = end;
-  }
-  return tags.join(" ");
-}
-
-/** Returns the start and end offsets of the contents of the DER element at `position`. */
-function derContentRange(content: Uint8Array, position: number): { start: number; end: number } {
-  const first = content[position + 1] ?? 0;
-  const lengthBytes = first < 0x80 ? 0 : first - 0x80;
-  const start = position + 2 + lengthBytes;
-  const length = content.subarray(position + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
-  return { start, end: start + (lengthBytes === 0 ? first : length) };
+  return { label, base64: toBase64(content), isEncrypted: label.startsWith("ENCRYPTED") };
 }
 
 function isBase64(text: string): boolean {

@@ -6,6 +6,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
+import { type DerValue, parseDerValues } from "../../../der.ts";
 import { CHAIN_CERTIFICATES_MAX } from "../../../limits.ts";
 import type { PeerCertificate } from "../../runtime.ts";
 
@@ -159,13 +160,6 @@ function formatIpAddress(bytes: Uint8Array): string {
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 
-interface DerValue {
-  readonly tag: number;
-  readonly content: Uint8Array;
-  /** Includes the tag and the length. */
-  readonly encoded: Uint8Array;
-}
-
 const VERSION = 0xa0;
 const EXTENSIONS = 0xa3;
 
@@ -202,27 +196,4 @@ function extensionContent(certificate: Uint8Array, id: string): Uint8Array | nul
     }
   }
   return null;
-}
-
-/**
- * Parses consecutive DER values. It must never throw, because the TLS handshake does not verify the
- * content of each extension.
- */
-function parseDerValues(bytes: Uint8Array | undefined): readonly DerValue[] {
-  const values: DerValue[] = [];
-  if (bytes === undefined) return values;
-  for (let at = 0; at + 2 <= bytes.length;) {
-    const start = at;
-    const tag = bytes[at]!;
-    let length = bytes[at + 1]!;
-    at += 2;
-    if (length >= 0x80) {
-      const end = at + length - 0x80;
-      for (length = 0; at < end; at += 1) length = length * 256 + bytes[at]!;
-    }
-    const encoded = bytes.subarray(start, at + length);
-    values.push({ tag, content: bytes.subarray(at, at + length), encoded });
-    at += length;
-  }
-  return values;
 }
