@@ -13,12 +13,23 @@ export interface HostAndPort {
 
 export const PORT_MAX = 65_535;
 
+export const NOT_IPV6 = "the text in brackets is not an IPv6 address";
+export const INVALID_HOST_NAME = "the host name contains an invalid character";
+
 /** Splits `text` without validating the parts. Returns null if it has no `:PORT` suffix. */
 export function splitAtPort(text: string): HostAndPort & { readonly isBracketed: boolean } | null {
   const match = /^(?:\[([^\]]*)\]|(.*)):(\d+)$/.exec(text);
   if (match === null) return null;
   const isBracketed = match[1] !== undefined;
   return { host: match[1] ?? match[2] ?? "", port: Number(match[3]), isBracketed };
+}
+
+/** Returns the reason why `host` cannot be the host of an address, or null if it can. */
+export function hostFault(host: string, isBracketed: boolean): string | null {
+  if (host === "") return "the host is missing";
+  if (isBracketed) return /^[0-9A-Fa-f:.]+(?:%[\w.-]+)?$/.test(host) ? null : NOT_IPV6;
+  if (host.includes(":")) return "an IPv6 address needs brackets";
+  return /[\s[\]]/.test(host) ? INVALID_HOST_NAME : null;
 }
 
 /**
@@ -29,8 +40,8 @@ export function splitAddress(address: Address): HostAndPort | null {
   const parts = splitAtPort(address);
   if (parts === null) return null;
   const { host, port, isBracketed } = parts;
-  const isHost = (isBracketed ? /^[0-9A-Fa-f:.]+(?:%[\w.-]+)?$/ : /^[^\s:[\]]+$/).test(host);
-  return isHost && port >= 1 && port <= PORT_MAX ? { host, port } : null;
+  const isValid = hostFault(host, isBracketed) === null && port >= 1 && port <= PORT_MAX;
+  return isValid ? { host, port } : null;
 }
 
 /** Returns the host of `HOST:PORT`, or the whole string if it has no port. */

@@ -1,13 +1,16 @@
 /**
- * Parses and validates addresses from user input. To split an address that is known to be valid,
- * use src/base/address.ts.
+ * Parses addresses from user input. The syntax is that of src/base/address.ts. This file adds the
+ * default port, lists, and messages for typing mistakes.
  *
  * @module
  */
 import {
   type HostAndPort,
+  hostFault,
+  INVALID_HOST_NAME,
   isLoopbackHost,
   joinAddress,
+  NOT_IPV6,
   PORT_MAX,
   splitAtPort,
 } from "../../base/address.ts";
@@ -28,22 +31,21 @@ export class AddressError extends UsageError {
   }
 }
 
+/**
+ * Returns the reason why a valid host is probably mistyped, or null. Only user input is checked for
+ * this, because a cluster must still reach a member whose stored address is unusual.
+ */
+function hostTypo(host: string, isBracketed: boolean): string | null {
+  if (isBracketed) return host.includes(":") ? null : NOT_IPV6;
+  if (!/^[\d.]+$/.test(host)) return /^\w([\w.-]*\w)?\.?$/.test(host) ? null : INVALID_HOST_NAME;
+  const numbers = host.split(".");
+  const isIpv4 = numbers.length === 4 && numbers.every((n) => n !== "" && Number(n) <= 255);
+  return isIpv4 ? null : "the host is not an IPv4 address";
+}
+
 function checkHost(text: string, host: string, isBracketed: boolean): void {
-  if (host === "") throw new AddressError(text, "the host is missing");
-  if (isBracketed) {
-    if (!/^[0-9a-fA-F:.]+(%[\w.-]+)?$/.test(host) || !host.includes(":")) {
-      throw new AddressError(text, "the text in brackets is not an IPv6 address");
-    }
-    return;
-  }
-  if (host.includes(":")) throw new AddressError(text, "an IPv6 address needs brackets");
-  if (/^[\d.]+$/.test(host)) {
-    const numbers = host.split(".");
-    const isValid = numbers.length === 4 && numbers.every((n) => n !== "" && Number(n) <= 255);
-    if (!isValid) throw new AddressError(text, "the host is not an IPv4 address");
-  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
-    throw new AddressError(text, "the host name contains an invalid character");
-  }
+  const reason = hostFault(host, isBracketed) ?? hostTypo(host, isBracketed);
+  if (reason !== null) throw new AddressError(text, reason);
 }
 
 export function parseAddress(text: string): HostAndPort {
