@@ -78,17 +78,3 @@ export function plainBytes(bytes: Uint8Array): Uint8Array {
   if (bytes.constructor === Uint8Array) return bytes;
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
-
-/**
- * Decodes the content of a text file as UTF-8, or as UTF-16 if it starts with that byte order mark.
- * Some files that were saved on Windows are UTF-16.
- */
-export function decodeText(content: Uint8Array): string {
-  const [first, second] = content;
-  const encoding = first === 0xff && second === 0xfe
-    ? "utf-16le"
-    : first === 0xfe && second === 0xff
-    ? "utf-16be"
-    : "utf-8";
-  return new TextDecoder(encoding).decode(content);
-}

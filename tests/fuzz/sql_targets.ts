@@ -4,8 +4,9 @@ import { decodeStaleCall, encodeStaleCall } from "../../src/core/wire/messages/s
 import { findSchemaPages } from "../../src/stores/sql/follower/schema_pages.ts";
 import { parseFollowerRead } from "../../src/stores/sql/protocol/follower_pipeline.ts";
 import { PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";
+import { notTextError } from "../../src/tools/cli/commands/sql/csv_errors.ts";
 import { CsvReader } from "../../src/tools/cli/commands/sql/csv_reader.ts";
-import { decodeText } from "../../src/tools/cli/commands/sql/decode_text.ts";
+import { decodeChunks } from "../../src/tools/cli/decode_chunks.ts";
 import { pipelineOf } from "../stores/sql/simulation/stand_in.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -31,7 +32,7 @@ export const sqlTargets: readonly Target[] = [
       async function* chunks(): AsyncIterable<Uint8Array> {
         yield input;
       }
-      return new CsvReader({}).read(decodeText(chunks()), () => {});
+      return new CsvReader({}).read(decodeChunks(chunks(), { refuse: notTextError }), () => {});
     },
     refusals: [BadDataError],
     share: 0.2,

@@ -20,9 +20,9 @@ import {
   readField,
 } from "../../src/tools/cli/format/json.ts";
 import { splitWords } from "../../src/tools/cli/commands/shell/run_batch.ts";
-import { readAllLines } from "../../src/tools/cli/terminal.ts";
 import { parseTransactionJson } from "../../src/client/key_value/transaction_parser.ts";
 import { parseTransactionText } from "../../src/tools/cli/commands/txn/transaction_text.ts";
+import { readAllLines } from "../../src/tools/cli/read_lines.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
 import { normalizeAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";

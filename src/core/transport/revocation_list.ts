@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { decodeText } from "../../base/bytes.ts";
+import { decodeText, EncodingError } from "../../base/decode_text.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 
 /** The name of the list in a TLS directory. */
@@ -40,6 +40,15 @@ export function parseCredentialId(text: string): string | null {
   return ID.test(id) ? id : null;
 }
 
+function decodeList(content: Uint8Array, path: string): string {
+  try {
+    return decodeText(content, path);
+  } catch (cause) {
+    if (!(cause instanceof EncodingError)) throw cause;
+    throw new RevocationListError(path, `it ${cause.reason}`, { cause });
+  }
+}
+
 /**
  * Maps each id to its comment, in the order of the file.
  *
@@ -48,7 +57,7 @@ export function parseCredentialId(text: string): string | null {
 export function readRevocationList(content: Uint8Array, path: string): Map<string, string> {
   const entries = new Map<string, string>();
   let isComplete = false;
-  for (const [index, line] of decodeText(content).split(/\r\n?|\n/).entries()) {
+  for (const [index, line] of decodeList(content, path).split(/\r\n?|\n/).entries()) {
     const [entry = "", ...comment] = line.split("#");
     const text = entry.trim();
     if (text === "") continue;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { decodeText } from "../../base/bytes.ts";
+import { decodeText } from "../../base/decode_text.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { FileError, type ReadableFiles, type TlsOptions } from "../../base/runtime/runtime.ts";
 import { SECRET_VARIABLE } from "../../base/secret_names.ts";
@@ -64,7 +64,7 @@ export class SecretReader {
 
 async function readText(files: Pick<ReadableFiles, "read">, path: string): Promise<string> {
   try {
-    return decodeText(await files.read(path));
+    return decodeText(await files.read(path), `The secret file "${path}"`);
   } catch (cause) {
     if (!(cause instanceof FileError)) throw cause;
     throw new InvalidRequestError(`Cannot read the cluster secret: ${cause.message}`, {

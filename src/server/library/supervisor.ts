@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { decodeText } from "../../base/decode_text.ts";
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
   ARCHIVE_KEEP_MS_DEFAULT,
@@ -174,8 +175,7 @@ function discoverySettingsOf(
   const { listen, advertise, witness } = base;
   const { routes = NO_ROUTES } = runtime.network;
   const readText = cli?.readText ??
-    (async (path: string) =>
-      new TextDecoder().decode(await readableFiles(runtime.files).read(path)));
+    (async (path: string) => decodeText(await readableFiles(runtime.files).read(path), path));
   const lookUp = { listen, advertise, routes, readText, absoluteNames };
   return {
     resolver: createDiscovery(discoverySource(discovery!), lookUp),

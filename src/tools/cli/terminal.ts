@@ -4,11 +4,10 @@
  * @module
  */
 import { joinBytes } from "../../base/bytes.ts";
-import { formatSize } from "../../core/config/units.ts";
-import { UsageError } from "../../core/config/usage_error.ts";
 import { IMPORT_LINE_BYTES_MAX } from "../../base/limits.ts";
-import { escapeBytes } from "../../base/runtime/escaped_text.ts";
+import { toText } from "../../base/runtime/escaped_text.ts";
 import type { HostProcess, SignalName } from "../../base/runtime/process.ts";
+import { UsageError } from "../../core/config/usage_error.ts";
 import type { CommandContext } from "./command.ts";
 
 export const LINE_END = 10;
@@ -55,7 +54,9 @@ export async function askYesNo(
   question: string,
 ): Promise<boolean> {
   await standardError.write(`${question} [y/N] `);
-  for await (const line of readLines(standardInput.chunks())) return /^\s*y(es)?\s*$/i.test(line);
+  for await (const line of splitLines(standardInput.chunks(), IMPORT_LINE_BYTES_MAX)) {
+    return /^\s*y(es)?\s*$/i.test(toText(line) ?? "");
+  }
   await standardError.write("\n");
   return false;
 }
@@ -83,35 +84,6 @@ export async function* splitLines(
     if (heldBytes > bytesMax) break;
   }
   if (heldBytes > 0) yield joinBytes(held);
-}
-
-/** The byte order marks of UTF-16, which Windows editors call "Unicode". */
-const UTF_16_MARKS = ["\xff\xfe", "\xfe\xff"];
-
-/** Yields lines without their endings. Invalid UTF-8 is escaped as in command-line arguments. */
-export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
-  let isFirst = true;
-  for await (const bytes of splitLines(chunks, IMPORT_LINE_BYTES_MAX)) {
-    if (bytes.length > IMPORT_LINE_BYTES_MAX && bytes.at(-1) !== LINE_END) {
-      throw new UsageError(`An input line is longer than ${formatSize(IMPORT_LINE_BYTES_MAX)}`, {
-        fix: ["check that the input is text, and not a binary file"],
-      });
-    }
-    if (isFirst && UTF_16_MARKS.includes(String.fromCharCode(...bytes.subarray(0, 2)))) {
-      throw new UsageError("Cannot read the input: it is UTF-16", { fix: ["save it in UTF-8"] });
-    }
-    const line = escapeBytes(bytes).replace(/\r?\n?$/, "");
-    // Remove the byte order mark that Windows editors write at the start of a file.
-    yield isFirst ? line.replace(/^\ufeff/, "") : line;
-    isFirst = false;
-  }
-}
-
-/** Reads all lines at once, so that the caller detects unreadable input before it does any work. */
-export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<string[]> {
-  const lines: string[] = [];
-  for await (const line of readLines(chunks)) lines.push(line);
-  return lines;
 }
 
 /**

@@ -104,9 +104,9 @@ describe("parseTransactionJson", () => {
     assert.throws(() => parseTransaction(bytes), { code: "invalid_request" });
   });
 
-  it("makes raft txn and the HTTP API reject UTF-16 and excessive nesting", async () => {
+  it("makes raft txn and the HTTP API reject truncated UTF-16 and excessive nesting", async () => {
     const inputs = [
-      [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d, 0), "invalid_request"],
+      [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d), "invalid_request"],
       [encoder.encode('{"then":['.repeat(5_000) + "]}".repeat(5_000)), "too_large"],
     ] as const;
     for (const [bytes, code] of inputs) {

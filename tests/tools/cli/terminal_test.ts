@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { onStopSignals, readLines } from "../../../src/tools/cli/terminal.ts";
+import { readLines } from "../../../src/tools/cli/read_lines.ts";
+import { onStopSignals } from "../../../src/tools/cli/terminal.ts";
 import { IMPORT_LINE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { FakeHost } from "./fake_host.ts";
 
@@ -22,9 +23,10 @@ describe("readLines", () => {
     }
   });
 
-  it("rejects UTF-16 input and names the encoding", async () => {
-    const utf16 = Uint8Array.of(0xff, 0xfe, 0x61, 0, 0x0a, 0);
-    await assert.rejects(linesOf([utf16]), /it is UTF-16/);
+  it("reads UTF-16 with a byte order mark, and rejects it if it is truncated", async () => {
+    const utf16 = Uint8Array.of(0xff, 0xfe, 0xe9, 0, 0x0a, 0, 0x61, 0);
+    assert.deepEqual(await linesOf([utf16]), ["é", "a"]);
+    await assert.rejects(linesOf([utf16.subarray(0, -1)]), { name: "UsageError" });
   });
 
   it("rejects an endless line, such as from /dev/zero", async () => {

@@ -10,6 +10,7 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import type { UserFiles } from "../../../base/runtime/process.ts";
 import { describeJsonFault } from "../../../base/json_fault.ts";
 import { type DuplicateKey, findDuplicateKeys } from "../../../base/json_source.ts";
+import { readTextFile } from "../read_text_file.ts";
 import {
   type ConfigurationFile,
   resolveSettings,
@@ -24,15 +25,6 @@ export async function readConfigurationFile(
   path: string,
 ): Promise<ConfigurationFile> {
   return parseConfigurationFile(path, await readTextFile(files, path));
-}
-
-export async function readTextFile(files: Pick<UserFiles, "read">, path: string): Promise<string> {
-  const bytes = await files.read(path);
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch (cause) {
-    throw new UsageError(`${path} is not UTF-8`, { fix: ["save it in UTF-8"], cause });
-  }
 }
 
 /** Rejects unknown keys. `path` is used only in messages. */

@@ -9,7 +9,7 @@
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import nodeModule from "node:module";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
-import { decodeText } from "../../../bytes.ts";
+import { decodeText } from "../../../decode_text.ts";
 import { describeJsonFault } from "../../../json_fault.ts";
 import { orElse } from "../../../or_else.ts";
 
@@ -135,7 +135,7 @@ export class Tsconfig {
   #readJson(file: string): ConfigJson {
     let text = "{}";
     try {
-      text = toPlainJson(decodeText(readFileSync(file)));
+      text = toPlainJson(decodeText(readFileSync(file), "it"));
       return text.trim() === "" ? {} : Object(JSON.parse(text));
     } catch (error) {
       this.faults.push(`cannot read ${file}: ${describeJsonFault(text, error)}`);

@@ -5,6 +5,7 @@
  * @module
  */
 import { joinBytes } from "../../../../base/bytes.ts";
+import { decodeText } from "../../../../base/decode_text.ts";
 import { parentDirectory } from "../../../../base/runtime/file_path.ts";
 import type { UserFiles } from "../../../../base/runtime/process.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -49,10 +50,7 @@ async function readKeyFile(files: UserFiles, path: string): Promise<string> {
     if (totalBytes > KEY_FILE_BYTES_MAX) throw new Error(`"${path}" is too large`);
     chunks.push(chunk);
   }
-  const bytes = joinBytes(chunks);
-  // Windows PowerShell writes UTF-16 for `age-keygen > FILE`.
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  return new TextDecoder(isUtf16 ? "utf-16le" : "utf-8").decode(bytes);
+  return decodeText(joinBytes(chunks), `"${path}"`);
 }
 
 const DIRECTORY_RISKS = {

@@ -15,7 +15,7 @@ import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../settings/read_configuration.ts";
+import { readTextFile } from "../../read_text_file.ts";
 import { keyFileReader, refuseKeyInside } from "./key_file.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;

@@ -26,6 +26,7 @@ import { generateLoad, loadDocument, type LoadReport, type LoadSlot } from "./lo
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readTextFile } from "../../read_text_file.ts";
 import { onStopSignals } from "../../terminal.ts";
 
 const operations = ["put", "get", "mixed"] as const;
@@ -253,7 +254,7 @@ async function verifyAcknowledgedWrites(
   path: string,
   inFlight: number,
 ): Promise<CommandResult> {
-  const content = new TextDecoder().decode(await context.host.files.read(path));
+  const content = await readTextFile(context.host.files, path);
   const acknowledged = parseAcknowledged(path, content);
   const { keyValue } = await context.cluster();
   const { timeoutMs } = context.globals;

@@ -24,7 +24,8 @@ import { runTour } from "./demo_tour.ts";
 import { hasPrompt, openPrompt, runScript, usageHints } from "./demo_shell.ts";
 import { findFreeAddresses, LocalCluster } from "./local_cluster.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { onStopSignals, readAllLines, readLines, requireStandardInput } from "../../terminal.ts";
+import { readAllLines, readLines } from "../../read_lines.ts";
+import { onStopSignals, requireStandardInput } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 const NODES_MIN = 3;

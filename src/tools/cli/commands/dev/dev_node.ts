@@ -18,7 +18,7 @@ import { Raft } from "../../../../server/library/raft.ts";
 import type { CommandContext } from "../../command.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { readLines } from "../../terminal.ts";
+import { readLines } from "../../read_lines.ts";
 import { loadUserMachine, type UserMachine } from "../start/user_machine.ts";
 import type { DevReply, DevRequest, DevSettings } from "./node_process.ts";
 

@@ -13,7 +13,7 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { DEV_NODE_FLAG } from "../../child/supervisor_messages.ts";
 import type { ErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { readLines } from "../../terminal.ts";
+import { readLines } from "../../read_lines.ts";
 
 /** The child is killed after this time without a reply, because its code may loop forever. */
 const REPLY_TIMEOUT_MS = 40_000;

@@ -29,6 +29,7 @@ import { counted } from "../../../../base/counted.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
+import { readTextFile } from "../../read_text_file.ts";
 import { requireStandardInput } from "../../terminal.ts";
 
 interface ImportState {
@@ -168,7 +169,7 @@ type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
 
 async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
   const read = async (path: string | undefined): Promise<string | undefined> =>
-    path === undefined ? undefined : new TextDecoder().decode(await host.files.read(path));
+    path === undefined ? undefined : await readTextFile(host.files, path);
   const { etcdUser: name, etcdPassword } = flags;
   if ((name === undefined) !== (etcdPassword === undefined)) {
     throw new UsageError("--etcd-user and --etcd-password must be used together");

@@ -2,14 +2,16 @@
  * Detects the format of the input of `raft import`, and splits the input into records.
  *
  * The formats are the lines of `raft export`, a Consul export, an etcd export, and a JSON object
- * that maps keys to values. The text may be UTF-8 or UTF-16, which Windows tools often write.
+ * that maps keys to values. The text is UTF-8, or UTF-16 with a byte order mark.
  *
  * @module
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
+import { HAS_NUL } from "../../../../base/decode_text.ts";
 import { IMPORT_HELD_BYTES_MAX } from "../../../../base/limits.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { INTEGER_MAX } from "../../../../base/types.ts";
+import { markedToUtf8 } from "../../decode_chunks.ts";
 import { parseConsulKey, parseEtcdKey, splitJsonArray } from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
 import { type KeyMap, readKeyMap } from "./key_map.ts";
@@ -33,13 +35,10 @@ export interface ImportFile {
   readonly revision?: number | undefined;
 }
 
-/** Detects an encoding from its byte order mark, or from the zero bytes in the first characters. */
-const ENCODINGS: readonly (readonly [beginning: RegExp, encoding: string])[] = [
-  [/^(?:\xff\xfe\0\0|\0\0\xfe\xff|[[{\s]\0\0\0|\0\0\0[[{\s])/, "utf-32"],
-  [/^\xef\xbb\xbf/, "utf-8"],
-  [/^(?:\xff\xfe|[^\0]\0[^\0]\0)/, "utf-16le"],
-  [/^(?:\xfe\xff|\0[^\0]\0[^\0])/, "utf-16be"],
-];
+/** The starts of input that cannot be decoded, for an error that names the cause. */
+const UTF_32_MARK = /^(?:\xff\xfe\0\0|\0\0\xfe\xff)/;
+const EARLY_NUL = /^[^]?\0/;
+
 /** Format detection stops reading after this many bytes. */
 const HEAD_BYTES = 1024;
 
@@ -64,13 +63,15 @@ export async function openImport(
 ): Promise<ImportFile> {
   const { head: start, all } = await peekHead(chunks, (head) => head.length >= MAGIC_BYTES);
   refuseBinary(start);
-  const [, encoding] = ENCODINGS.find(([beginning]) => beginning.test(start)) ?? [];
-  if (encoding === "utf-32") {
+  if (UTF_32_MARK.test(start)) {
     throw new UsageError("Cannot import UTF-32 text", {
       fix: ["iconv -f UTF-32 -t UTF-8 FILE | raft import"],
     });
   }
-  const text = encoding === undefined ? all : toUtf8(all, encoding);
+  if (EARLY_NUL.test(start)) {
+    throw new UsageError(`Cannot import input that ${HAS_NUL}`, { fix: ["save it in UTF-8"] });
+  }
+  const text = markedToUtf8(all, notTextError);
   const { head, all: records } = await peekHead(text, (head) => !UNDECIDED.test(head));
   if (CONSUL.test(head)) {
     return { recordNoun: "key", records: recordsFromJsonList(records, parseConsulKey) };
@@ -162,23 +163,8 @@ async function peekHead(
   return { head, all: all() };
 }
 
-async function* toUtf8(
-  chunks: AsyncIterable<Uint8Array>,
-  encoding: string,
-): AsyncGenerator<Uint8Array, void> {
-  const [decoder, encoder] = [new TextDecoder(encoding, { fatal: true }), new TextEncoder()];
-  try {
-    for await (const chunk of chunks) yield encoder.encode(decoder.decode(chunk, { stream: true }));
-    yield encoder.encode(decoder.decode());
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    throw new UsageError(
-      `the rest of the input is not valid ${encoding}; the file may be truncated`,
-      {
-        cause: error,
-      },
-    );
-  }
+function notTextError(reason: string): UsageError {
+  return new UsageError(`the rest of the input ${reason}; the file may be truncated`);
 }
 
 async function* recordsFromLines(

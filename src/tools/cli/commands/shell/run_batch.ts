@@ -3,7 +3,8 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext, LineOutcome } from "../../command.ts";
 import { errorDocument, toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { readLines, requireStandardInput } from "../../terminal.ts";
+import { readLines } from "../../read_lines.ts";
+import { requireStandardInput } from "../../terminal.ts";
 
 export function isExit(words: readonly string[]): boolean {
   return words.length === 1 && (words[0] === "exit" || words[0] === "quit");

@@ -13,7 +13,7 @@ import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { classifyStatement } from "../../../../stores/sql/text/statement.ts";
 import { allowVectorIndexes } from "./libsql_file.ts";
-import { isValidText, readStatements, type Statement } from "./statement_reader.ts";
+import { readStatements, type Statement } from "./statement_reader.ts";
 
 /** A blob doubles its size in hex. */
 const STATEMENT_LENGTH_MAX = 2 * VALUE_BYTES_MAX;
@@ -72,9 +72,6 @@ function runStatement(
   input: Statement,
   { query, extensions }: { readonly query: Query; readonly extensions: readonly string[] },
 ): unknown {
-  if (!isValidText(input)) {
-    throw new Error("the file is neither a SQLite database nor UTF-8 or UTF-16 text");
-  }
   // The output of `.recover` starts with this command. The setting is already off.
   if (/^\.dbconfig\s+defensive\s+off\s*$/.test(input.text)) return;
   if (input.keyword.startsWith(".")) throw new Error("a script cannot have dot commands");

@@ -16,12 +16,13 @@ import {
 } from "../../../../stores/sql/protocol/packed_values.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
+import { decodeChunks } from "../../decode_chunks.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { splitLines } from "../../terminal.ts";
+import { notTextError } from "./csv_errors.ts";
 import { type CsvField, fieldText } from "./csv_fields.ts";
 import { type CsvOptions, CsvReader, type CsvRow } from "./csv_reader.ts";
 import { InferredType } from "./csv_types.ts";
-import { decodeText } from "./decode_text.ts";
 import { readUnchanged } from "./read_unchanged.ts";
 
 /** One batch becomes one `INSERT`. These values keep it within the limits of a request. */
@@ -93,7 +94,7 @@ async function readText(
       }
     }
     await readUnchanged(context, { file }, (chunks) => {
-      const texts = decodeText(track(chunks), encoding);
+      const texts = decodeChunks(track(chunks), { encoding, refuse: notTextError });
       // Ending the generator closes the input, even if `read` has failed before the end.
       return read(texts).finally(() => texts.return());
     });

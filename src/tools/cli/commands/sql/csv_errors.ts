@@ -20,3 +20,10 @@ export const HEADER_FIX: readonly string[] = [
 export function csvError(line: number, cause: string, fix: readonly string[]): BadDataError {
   return new BadDataError(`line ${line}: ${cause}`, fix);
 }
+
+export function notTextError(reason: string, line: number): BadDataError {
+  return csvError(line, `The text ${reason}`, [
+    "save the file as CSV in UTF-8, or name its encoding, as in --encoding windows-1252 or " +
+    "--encoding utf-16le",
+  ]);
+}

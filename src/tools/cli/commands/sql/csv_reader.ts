@@ -12,6 +12,7 @@
  */
 import type { Options, Parser } from "csv-parse";
 import { counted } from "../../../../base/counted.ts";
+import { countLineBreaks } from "../../decode_chunks.ts";
 import { csvError, DELIMITER_FIX, HEADER_FIX, QUOTE_FIX, TITLE_FIX } from "./csv_errors.ts";
 import {
   type CsvField,
@@ -39,7 +40,6 @@ const APOSTROPHE_FIX = [
 ];
 const BYTE_ORDER_MARKS = /^\ufeff+/;
 const LINE_WITHOUT_VALUES = /^[\s,;]*$/;
-const LINE_BREAK = /\r\n?|\n/g;
 const FIRST_LINE = /^([^\r\n]*)(\r\n?|\n)/;
 /** Excel reads the delimiter from such a line. */
 const DELIMITER_DECLARATION = /^"?sep=([^"])"?$/i;
@@ -73,12 +73,6 @@ function lengthWithoutQuotes(text: string): number {
   return text.replaceAll('"', "").length;
 }
 
-function countLineBreaks(text: string): number {
-  let count = 0;
-  while (LINE_BREAK.test(text)) count += 1;
-  return count;
-}
-
 async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
   let head = "";
   while (head.length < HEAD_LENGTH) {
@@ -89,17 +83,10 @@ async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
   return head;
 }
 
-function withNulForSurrogates(text: string): string {
-  return text.isWellFormed() ? text : text.replace(/\p{Surrogate}/gu, "\0");
-}
-
 /** Passes text, or the end of the file, to the parser. Returns its error, if there is one. */
 function writeText(parser: Parser, text: string | null): Promise<unknown> {
   return new Promise((resolve) => {
-    // decode_text.ts has turned invalid bytes into lone surrogates. The parser would hide them by
-    // substituting a valid character. A NUL survives the parser, so `#requireText` can reject it
-    // with the number of its line.
-    if (text !== null) parser.write(withNulForSurrogates(text), resolve);
+    if (text !== null) parser.write(text, resolve);
     else parser.end(resolve as () => void);
   });
 }
@@ -239,8 +226,6 @@ export class CsvReader {
     const [first = "", ...rows] = text.match(/[^\r\n]+/g) ?? [];
     // The last row may be incomplete.
     if (isPartial) rows.pop();
-    // Report a wrong encoding now, before it can cause a misleading error about the delimiter.
-    this.#requireText(first);
     return [first, ...rows];
   }
 
@@ -279,13 +264,6 @@ export class CsvReader {
     throw csvError(this.#line, PARSER_ERRORS.CSV_MAX_RECORD_SIZE!, [...QUOTE_FIX, DELIMITER_FIX]);
   }
 
-  #requireText(text: string): void {
-    if (text.isWellFormed() && !text.includes("\0")) return;
-    throw csvError(this.#line, "The text has a NUL character or an unexpected encoding", [
-      "save the file as CSV in UTF-8, or name its encoding, as in --encoding windows-1252",
-    ]);
-  }
-
   #setNames(fields: readonly string[], line: number): void {
     if (fields.length > COLUMNS_MAX) {
       throw csvError(line, `The header has more than ${COLUMNS_MAX} columns`, [DELIMITER_FIX]);
@@ -304,7 +282,6 @@ export class CsvReader {
     const { record, raw } = parsed;
     const { names } = this;
     const line = this.#line;
-    this.#requireText(raw);
     // Removing the quotes copies the text, so only a row that may be too long is measured.
     if (raw.length > ROW_BYTES_MAX) this.#limitRow(lengthWithoutQuotes(raw));
     this.#unfinishedLength = 0;

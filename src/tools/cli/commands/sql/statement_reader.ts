@@ -6,8 +6,8 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { findStatement, Tokenizer } from "../../../../stores/sql/text/tokenizer.ts";
+import { decodeChunks } from "../../decode_chunks.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { decodeText } from "./decode_text.ts";
 
 export interface Statement {
   readonly text: string;
@@ -101,13 +101,20 @@ function checkLastComment(sql: string): void {
   );
 }
 
+function notTextError(reason: string, line: number): UsageError {
+  return new UsageError(`line ${line}: The input ${reason}`, {
+    fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
+  });
+}
+
 /** Yields the statements of each chunk without waiting for more input. */
 export async function* readStatements(
   chunks: AsyncIterable<Uint8Array>,
   lengthMax: number = SQL_REQUEST_BYTES_MAX,
 ): AsyncGenerator<Statement[], void> {
   const reader = new StatementReader();
-  for await (const text of decodeText(chunks)) yield reader.push(text, { lengthMax });
+  const texts = decodeChunks(chunks, { refuse: notTextError });
+  for await (const text of texts) yield reader.push(text, { lengthMax });
   yield reader.push("", { isEnd: true, lengthMax });
 }
 

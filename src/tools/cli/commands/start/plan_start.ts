@@ -16,7 +16,7 @@ import type { NodeOptions } from "../../../../server/node/options/node_options.t
 import { checkOpenPorts } from "../../../../server/node/options/open_ports.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
-import { readTextFile } from "../../settings/read_configuration.ts";
+import { readTextFile } from "../../read_text_file.ts";
 import { flagsOfTls, tlsFilesOf } from "../../tls_flags.ts";
 import { backupOptionsOf, currentStartCommand } from "./backup_flags.ts";
 import { discoveryOptions } from "./find_flags.ts";

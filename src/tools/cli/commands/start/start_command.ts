@@ -17,6 +17,7 @@ import { readConfigurationFile } from "../../settings/read_configuration.ts";
 import { type ConfigurationFile, resolveSettings } from "../../settings/resolve_settings.ts";
 import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
+import { readTextFile } from "../../read_text_file.ts";
 import { hasCertificateFlag, secretSourceOf, tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
 
@@ -141,7 +142,7 @@ async function openMonitor(
     logger,
     usage: () => host.usage(),
     ...(path !== undefined && {
-      token: async () => new TextDecoder().decode(await host.files.read(path)),
+      token: () => readTextFile(host.files, path),
       tokenName: `"${path}"`,
     }),
   });

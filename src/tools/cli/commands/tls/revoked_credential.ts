@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeText } from "../../../../base/bytes.ts";
+import { decodeForSearch } from "../../../../base/decode_text.ts";
 import { TLS_FILE_BYTES_MAX } from "../../../../base/limits.ts";
 import { orElse } from "../../../../base/or_else.ts";
 import { fromBase64 } from "../../../../base/runtime/base64.ts";
@@ -82,7 +82,7 @@ function credentialFromFile(content: Uint8Array, source: string): RevokedCredent
       fix: ["to stop trusting a CA, remove it from ca.crt on all nodes and clients"],
     });
   }
-  const found = credentialFromText(decodeText(content));
+  const found = credentialFromText(decodeForSearch(content));
   if (found !== null) return found;
   throw new CommandFailure(`Cannot find a complete certificate, token or id in ${source}`, {
     exit: ExitCode.badData,
@@ -101,7 +101,7 @@ function credentialFromText(text: string): RevokedCredential | null {
   const bytes = fromBase64(payload);
   const claims = typeof bytes === "number"
     ? null
-    : orElse(() => JSON.parse(decodeText(bytes)), null);
+    : orElse(() => JSON.parse(new TextDecoder().decode(bytes)), null);
   const { jti, sub }: Record<string, unknown> = claims ?? {};
   if (typeof jti === "string" && parseCredentialId(jti) === jti) {
     return { id: jti, kind: "token", name: typeof sub === "string" ? sub : null, chain: [] };

@@ -27,7 +27,8 @@ import {
   writeOptions,
 } from "../../key_value_requests.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { readAllLines, requireStandardInput } from "../../terminal.ts";
+import { readAllLines } from "../../read_lines.ts";
+import { requireStandardInput } from "../../terminal.ts";
 import { emptyPrefixError } from "../empty_prefix.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 

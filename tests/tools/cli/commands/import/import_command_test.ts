@@ -160,10 +160,12 @@ describe("raft import of other systems' exports", () => {
     }
   });
 
-  it("accepts UTF-16 of either endianness without a byte order mark", async () => {
+  it("rejects UTF-16 of either endianness without a byte order mark", async () => {
     const little = utf16(ETCD).subarray(2);
     for (const bytes of [little, little.map((_, at) => little[at ^ 1]!)]) {
-      assert.equal((await importText(bytes)).output, "imported 3 keys\n");
+      const { exit, errors } = await importText(bytes);
+      assert.equal(exit, 2);
+      assert.match(errors, /UTF-16/);
     }
   });
 

@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
+import { notTextError } from "../../../../../src/tools/cli/commands/sql/csv_errors.ts";
 import {
   type CsvOptions,
   CsvReader,
 } from "../../../../../src/tools/cli/commands/sql/csv_reader.ts";
-import { decodeText } from "../../../../../src/tools/cli/commands/sql/decode_text.ts";
+import { decodeChunks } from "../../../../../src/tools/cli/decode_chunks.ts";
 
 async function read(input: string | Uint8Array, options: CsvOptions & { encoding?: string } = {}) {
   async function* chunks() {
@@ -14,7 +15,8 @@ async function read(input: string | Uint8Array, options: CsvOptions & { encoding
   }
   const reader = new CsvReader(options);
   const rows: unknown[] = [];
-  await reader.read(decodeText(chunks(), options.encoding), ({ fields }) => rows.push(fields));
+  const texts = decodeChunks(chunks(), { ...options, refuse: notTextError });
+  await reader.read(texts, ({ fields }) => rows.push(fields));
   return [reader.names, ...rows];
 }
 

@@ -34,12 +34,10 @@ describe("readStatements", () => {
     }
   });
 
-  it("reads UTF-16 in both byte orders, with or without a byte order mark", async () => {
-    for (const mark of ["", "\ufeff"]) {
-      const bytes = Buffer.from(`${mark}SELECT 'é😀';`, "utf16le");
-      for (const input of [bytes, Buffer.from(bytes).swap16()]) {
-        assert.deepEqual((await read(input, 1)).map(toExecutableSql), ["SELECT 'é😀'"]);
-      }
+  it("reads UTF-16 in both byte orders after a byte order mark", async () => {
+    const bytes = Buffer.from("\ufeffSELECT 'é😀';", "utf16le");
+    for (const input of [bytes, Buffer.from(bytes).swap16()]) {
+      assert.deepEqual((await read(input, 1)).map(toExecutableSql), ["SELECT 'é😀'"]);
     }
   });
 
@@ -53,14 +51,14 @@ describe("readStatements", () => {
   });
 
   it("rejects other encodings instead of replacing their bytes", async () => {
-    const utf16 = (text: string) => Buffer.from(text, "utf16le");
-    const truncated = utf16("SELECT 12").subarray(0, -1);
-    for (
-      const bytes of [Buffer.from("SELECT 'é';", "latin1"), utf16("SELECT '\ud83d'"), truncated]
-    ) {
-      const [statement] = await read(bytes, 3);
-      assert.throws(() => toExecutableSql(statement!), { name: "UsageError" });
-    }
+    const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, "utf16le");
+    const inputs = [
+      Buffer.from("SELECT 'é';", "latin1"),
+      utf16("SELECT '\ud83d'"),
+      utf16("SELECT 12").subarray(0, -1),
+      Buffer.from("SELECT 1;", "utf16le"),
+    ];
+    for (const bytes of inputs) await assert.rejects(read(bytes, 3), { name: "UsageError" });
   });
 
   it("rejects CR line endings that would turn SQL into a comment", async () => {
