@@ -11,6 +11,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { build } from "esbuild";
+import { REQUIRED_ALIASES } from "../build/bundler_aliases.ts";
 import { RaftClient } from "../../mod.ts";
 
 const USAGE = `Usage: npx bun scripts/bench/measure_typed_cpu.ts --old CHECKOUT [OPTIONS]
@@ -49,6 +50,7 @@ async function bundle(contents: string, outfile: string): Promise<string> {
     stdin: { contents, resolveDir: ROOT },
     outfile,
     bundle: true,
+    alias: REQUIRED_ALIASES,
     platform: "node",
     format: "esm",
     target: "node20",

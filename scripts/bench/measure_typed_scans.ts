@@ -3,6 +3,7 @@
  * in this checkout, and in plain JavaScript. Each of the three runs in its own process, without a
  * cluster, and they take turns.
  */
+import { REQUIRED_ALIASES } from "../build/bundler_aliases.ts";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -74,6 +75,7 @@ async function start(runtime: string, contents: string, outfile: string): Promis
     stdin: { contents, resolveDir: ROOT },
     outfile,
     bundle: true,
+    alias: REQUIRED_ALIASES,
     platform: "node",
     format: "esm",
     target: "node20",

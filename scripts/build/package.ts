@@ -28,6 +28,7 @@ import { fileURLToPath } from "node:url";
 import { rollup } from "rollup";
 import { dts } from "rollup-plugin-dts";
 import { buildConstants, currentCommit } from "./build_constants.ts";
+import { REQUIRED_ALIASES } from "./bundler_aliases.ts";
 import { licenseNotices } from "./license_notices.ts";
 import { readOptions } from "../command_line.ts";
 
@@ -98,6 +99,7 @@ const common = {
   alias: {
     // This leaves out the RPC code, which is unused.
     "capnp-ts": "capnp-ts/src/serialization/index.js",
+    ...REQUIRED_ALIASES,
     // This build of tslib defines no globals.
     tslib: "tslib/tslib.es6.mjs",
   },

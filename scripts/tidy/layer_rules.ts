@@ -103,6 +103,8 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
   { name: "@peculiar/x509", home: "src/core/x509/x509_library.ts" },
   { name: "csv-parse", home: "src/tools/cli/commands/sql/csv_reader.ts" },
+  { name: "jsonc-parser", home: "src/base/json_" },
+  { name: "jsonc-parser", home: "src/base/runtime/shared/modules/tsconfig.ts" },
   { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
   { name: "age-encryption", home: "src/server/backup/age_cipher.ts" },
   { name: "@noble/ciphers", home: "src/base/runtime/chacha.ts" },

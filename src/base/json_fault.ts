@@ -4,52 +4,76 @@
  *
  * @module
  */
+import { type ParseOptions, printParseErrorCode, visit } from "jsonc-parser";
 import { errorMessage } from "./errors.ts";
-
-/** Matches any token except a string. */
-const TOKEN = /[{}[\],:]|[^\s{}[\],:"]+/y;
-
-const STRING_STOP = /["\\\n\r\t]/g;
+import { orElse } from "./or_else.ts";
 
 const SHOWN_CHARS_MAX = 40;
 
-const SPACE = /[ \t\r\n]*/y;
-
-const WORD = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
+/** An unquoted word. The parser splits one such as `3s`, but a message shows all of it. */
+const WORD = /^[^\s{}[\],:"]+/;
 
 /** The kind of token that is valid next. */
-type ExpectedToken = "value" | "first value" | "key" | "first key" | "colon" | "comma" | "end";
+type ExpectedToken = "value" | "key" | "colon" | "comma" | "end";
 
 interface JsonFault {
-  /** Starts at 1. */
-  readonly line: number;
-  readonly reason: string;
+  readonly expected: ExpectedToken;
+  /** The innermost open bracket. */
+  readonly open: string | undefined;
+  readonly code: ReturnType<typeof printParseErrorCode>;
+  readonly offset: number;
+  readonly length: number;
 }
 
-/**
- * Returns the token at `position`, or only the opening quote of an unterminated string. Strings are
- * scanned in a loop, because one match of several megabytes would exceed the runtime's limit.
- */
-export function tokenAt(text: string, position: number): string {
-  if (text[position] !== '"') {
-    TOKEN.lastIndex = position;
-    return TOKEN.exec(text)?.[0] ?? text[position]!;
-  }
-  for (let at = position + 1;;) {
-    STRING_STOP.lastIndex = at;
-    // Unlike `exec`, `test` allocates nothing for each escape sequence.
-    const stop = STRING_STOP.test(text) ? text[STRING_STOP.lastIndex - 1] : undefined;
-    if (stop === '"') return text.slice(position, STRING_STOP.lastIndex);
-    if (stop !== "\\") return '"';
-    at = STRING_STOP.lastIndex + 1;
-  }
+/** Returns the first error of the parser, or null if there is none. */
+function findJsonFault(text: string, options: ParseOptions): JsonFault | null {
+  const open: string[] = [];
+  let expected: ExpectedToken = "value";
+  let fault: JsonFault | null = null;
+  const afterValue = (): void => void (expected = open.length === 0 ? "end" : "comma");
+  const afterComma = (): void => void (expected = open.at(-1) === "{" ? "key" : "value");
+  const begin = (offset: number): void => {
+    open.push(text[offset]!);
+    afterComma();
+  };
+  const end = (offset: number): void => {
+    // The parser also reports the end of a bracket that the input never closes.
+    if (offset === text.length) return;
+    open.pop();
+    afterValue();
+  };
+  const parse = (): void =>
+    visit(text, {
+      onObjectBegin: begin,
+      onArrayBegin: begin,
+      onObjectEnd: end,
+      onArrayEnd: end,
+      onObjectProperty: () => void (expected = "colon"),
+      onSeparator: (mark) => mark === "," ? afterComma() : void (expected = "value"),
+      onLiteralValue: (_, offset, length) => {
+        if (text[offset] === '"' || !WORD.test(text.charAt(offset + length))) return afterValue();
+        stop("InvalidSymbol", offset, length);
+      },
+      onError: (code, offset, length) => stop(printParseErrorCode(code), offset, length),
+    }, options);
+  const stop = (code: JsonFault["code"], offset: number, length: number): never => {
+    fault = { code, offset, length, expected, open: open.at(-1) };
+    throw new SyntaxError(code);
+  };
+  // The parser is recursive, so it also throws if the nesting is too deep.
+  orElse(parse, undefined);
+  return fault;
 }
 
+/** `previous` is the last character before the token, apart from white space. */
 function explainUnexpectedToken(token: string, expected: ExpectedToken, previous: string): string {
+  if (previous === "" && /^[\w}\]:,-]/.test(token)) {
+    return `expected { at the start, found ${token}`;
+  }
   if (/^(?:\/\/|\/\*|#)/.test(token)) return "JSON does not allow comments";
   if (token.startsWith("'")) return 'strings must use double quotes: "…"';
   if (token === '"') return "the string has no closing quote on its line";
-  if ((token === "}" || token === "]") && (expected === "key" || expected === "value")) {
+  if ((token === "}" || token === "]") && (previous === "," || previous === ":")) {
     return previous === ","
       ? `trailing comma before ${token}: remove it`
       : `a value is missing before ${token}`;
@@ -66,72 +90,34 @@ function explainUnexpectedToken(token: string, expected: ExpectedToken, previous
   return `${token} must be in double quotes`;
 }
 
-/**
- * Returns the next parser state, or null if `token` is invalid. Updates the bracket stack `open`.
- */
-function nextParserState(
-  token: string,
-  expected: ExpectedToken,
-  open: string[],
-): ExpectedToken | null {
-  const after = (): ExpectedToken => open.length === 0 ? "end" : "comma";
-  const isText = token.startsWith('"') && token.length > 1;
-  const wantsValue = expected === "value" || expected === "first value";
-  if (token === "}" || token === "]") {
-    const isEmpty = expected === (token === "}" ? "first key" : "first value");
-    if (!isEmpty && expected !== "comma") return null;
-    return open.pop() === (token === "}" ? "{" : "[") ? after() : null;
-  }
-  if (token === ",") {
-    return expected !== "comma" ? null : open.at(-1) === "{" ? "key" : "value";
-  }
-  if (token === ":") return expected === "colon" ? "value" : null;
-  if (expected === "key" || expected === "first key") return isText ? "colon" : null;
-  if (!wantsValue) return null;
-  if (token === "{" || token === "[") {
-    open.push(token);
-    return token === "{" ? "first key" : "first value";
-  }
-  return isText || WORD.test(token) ? after() : null;
-}
-
-function findJsonFault(text: string): JsonFault | null {
-  const open: string[] = [];
-  let expected: ExpectedToken = "value";
-  let position = 0;
-  let previous = "";
-  const lineAt = (end: number): number => text.slice(0, end).split("\n").length;
-  for (;;) {
-    SPACE.lastIndex = position;
-    position += SPACE.exec(text)![0].length;
-    if (position === text.length) break;
-    const token = tokenAt(text, position);
-    const next = nextParserState(token, expected, open);
-    if (next === null) {
-      const isLong = token.length > SHOWN_CHARS_MAX;
-      const shown = isLong ? `${token.slice(0, SHOWN_CHARS_MAX)}…` : token;
-      const isBare = previous === "" && /^[\w}\]:,-]/.test(token);
-      const reason = isBare
-        ? `expected { at the start, found ${shown}`
-        : explainUnexpectedToken(shown, expected, previous);
-      return { line: lineAt(position), reason };
-    }
-    expected = next;
-    previous = token;
-    position += token.length;
-  }
-  if (expected === "end") return null;
-  const isEmpty = text.trim() === "";
-  const reason = isEmpty ? "the input is empty" : `the input ends before ${open.at(-1)} is closed`;
-  return { line: lineAt(text.trimEnd().length), reason };
+/** Returns the token of a fault, or only the opening quote of an unterminated string. */
+function shownToken(text: string, { code, offset, length }: JsonFault): string {
+  if (code === "UnexpectedEndOfString" || code === "InvalidCharacter") return '"';
+  const start = text.slice(offset, offset + SHOWN_CHARS_MAX + 1);
+  const token = start[0] === '"' ? start.slice(0, length) : WORD.exec(start)?.[0] ?? start[0]!;
+  return token.length > SHOWN_CHARS_MAX ? `${token.slice(0, SHOWN_CHARS_MAX)}…` : token;
 }
 
 /**
- * Describes why `text` is not valid JSON, with the line number. `error` is what `JSON.parse` threw.
- * Its message is the fallback.
+ * Describes why `text` is not valid JSON, with the line number. `error` is what the caller's parser
+ * threw. Its message is the fallback.
  */
-export function describeJsonFault(text: string, error: unknown): string {
-  const fault = findJsonFault(text);
-  if (fault !== null) return `line ${fault.line}: ${fault.reason}`;
-  return errorMessage(error);
+export function describeJsonFault(
+  text: string,
+  error: unknown,
+  options: ParseOptions = { disallowComments: true },
+): string {
+  const fault = findJsonFault(text, options);
+  const isBadEscape = fault?.code === "InvalidEscapeCharacter" || fault?.code === "InvalidUnicode";
+  if (fault === null || isBadEscape) return errorMessage(error);
+  const before = text.slice(0, fault.offset);
+  if (fault.offset < text.length) {
+    const previous = before.trimEnd().slice(-1);
+    const reason = explainUnexpectedToken(shownToken(text, fault), fault.expected, previous);
+    return `line ${before.split("\n").length}: ${reason}`;
+  }
+  const reason = fault.open === undefined
+    ? "the input is empty"
+    : `the input ends before ${fault.open} is closed`;
+  return `line ${before.trimEnd().split("\n").length}: ${reason}`;
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { tokenAt } from "./json_fault.ts";
+import { createScanner } from "jsonc-parser";
 
 const LINE_END = 10;
 const SPACE = 32;
@@ -22,19 +22,22 @@ export interface DuplicateKey {
   readonly line: number;
 }
 
+/** Unlike the library's parser, its scanner is not recursive, so it handles any nesting. */
 function* tokenizeJson(json: string): Generator<JsonToken, void> {
+  const scanner = createScanner(json);
   let line = 1;
   for (let at = 0; at < json.length;) {
     const code = json.charCodeAt(at);
-    // White space skips `tokenAt`, which is too slow for megabytes of it.
+    // White space skips the scanner, which is too slow for megabytes of it.
     if (code <= SPACE) {
       if (code === LINE_END) line += 1;
       at += 1;
       continue;
     }
-    const text = tokenAt(json, at);
-    if (text.trim() !== "") yield { text, line };
-    at += text.length;
+    scanner.setPosition(at);
+    scanner.scan();
+    yield { text: json.slice(at, scanner.getPosition()), line };
+    at = scanner.getPosition();
   }
 }
 

@@ -19,6 +19,8 @@ const FAULTS = {
   " \n": "line 1: the input is empty",
   '{"a":}': "line 1: a value is missing before }",
   '{"a": 1,, "b": 2}': "line 1: a key or value is missing before the comma",
+  '{"a": 01}': "line 1: 01 must be in double quotes",
+  '{"a": [1,\n': "line 1: the input ends before [ is closed",
   "[,]": "line 1: a key or value is missing before the comma",
   "}": "line 1: expected { at the start, found }",
 };

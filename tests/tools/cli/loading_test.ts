@@ -124,6 +124,11 @@ describe("the modules that a command loads", () => {
     assert.deepEqual(matching(paths, /\/start_settings\.ts$/), []);
   });
 
+  it("do not include the JSON scanner for raft get", () => {
+    const paths = closureOf([...connected, pathOf("keys_command.ts")]);
+    assert.deepEqual(matching(paths, /^jsonc-parser/), []);
+  });
+
   it("include no parser, settings or client for the supervisor of a command", () => {
     const paths = closureOf(["cli.ts", ...program, "src/tools/cli/child/supervisor.ts"]);
     assert.deepEqual(matching(paths, /^commander|^zod|^src\/client\//), []);

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { parse, type ParseError, printParseErrorCode } from "jsonc-parser";
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import nodeModule from "node:module";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
@@ -13,12 +14,8 @@ import { decodeText } from "../../../decode_text.ts";
 import { describeJsonFault } from "../../../json_fault.ts";
 import { orElse } from "../../../or_else.ts";
 
-/**
- * The first alternative of both patterns captures a whole JSON string, which `toPlainJson` puts
- * back unchanged. Otherwise the `//` in a URL, for example, would be removed as a comment.
- */
-const COMMENTS = /("(?:\\.|[^"\\\n])*")|\/\/.*|\/\*[^]*?\*\//g;
-const TRAILING_COMMAS = /("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])/g;
+/** TypeScript accepts comments, trailing commas and an empty file. */
+const SYNTAX = { allowTrailingComma: true, allowEmptyContent: true };
 
 interface ConfigJson {
   readonly extends?: unknown;
@@ -135,10 +132,13 @@ export class Tsconfig {
   #readJson(file: string): ConfigJson {
     let text = "{}";
     try {
-      text = toPlainJson(decodeText(readFileSync(file), "it"));
-      return text.trim() === "" ? {} : Object(JSON.parse(text));
+      text = decodeText(readFileSync(file), "it");
+      const errors: ParseError[] = [];
+      const json: unknown = parse(text, errors, SYNTAX);
+      if (errors[0] !== undefined) throw new SyntaxError(printParseErrorCode(errors[0].error));
+      return Object(json);
     } catch (error) {
-      this.faults.push(`cannot read ${file}: ${describeJsonFault(text, error)}`);
+      this.faults.push(`cannot read ${file}: ${describeJsonFault(text, error, SYNTAX)}`);
       return {};
     }
   }
@@ -147,12 +147,6 @@ export class Tsconfig {
 /** Returns the path under which the runtime loads a file. The file may be missing. */
 export function loadedPathOf(path: string): string {
   return orElse(() => realpathSync(path), resolve(path));
-}
-
-/** Removes comments and trailing commas. It keeps the line numbers, for error messages. */
-function toPlainJson(text: string): string {
-  return text.replace(COMMENTS, (match, quoted) => quoted ?? match.replace(/./g, " "))
-    .replace(TRAILING_COMMAS, "$1");
 }
 
 /** The JSON is not validated, so an option can be missing or have any type. */
