@@ -40,6 +40,20 @@ describe("the interactive Raft lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
+  it("the hint of the `elect` lesson works at any time after the first election", () => {
+    for (let delayMs = 0; delayMs < 1_500; delayMs += 70) {
+      const session = open("elect");
+      passUntil(session, leads(session, (id) => id > 0));
+      session.advance(delayMs);
+      const follower = session.node === 1 ? 2 : 1;
+      for (const node of [session.node, follower]) session.act({ type: "kill", node });
+      session.act({ type: "restart", node: follower });
+      session.act({ type: "expire", node: 3 });
+      session.advance(1_000);
+      assert(session.isSolved, `after ${delayMs} ms`);
+    }
+  });
+
   it("the `minority` lesson is solved by committing a command while two nodes are down", () => {
     const session = open("minority");
     for (const node of [2, 3]) session.act({ type: "kill", node });
@@ -74,6 +88,16 @@ describe("the interactive Raft lessons", () => {
     assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
   });
 
+  it("the `heal` lesson does not count a rejected command that has the text of a committed one", () => {
+    for (const text of ["blue", "red"]) {
+      const session = open("heal");
+      session.act({ type: "propose", node: 3, text });
+      session.act({ type: "heal" });
+      session.advance(5_000);
+      assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
+    }
+  });
+
   it("the `old-term` lesson is solved when node 5 overwrites the old-term entry, even after a delay", () => {
     for (const hesitationMs of [0, 30, 1_000]) {
       const session = open("old-term");
@@ -82,6 +106,7 @@ describe("the interactive Raft lessons", () => {
       session.advance(hesitationMs);
       session.act({ type: "restart", node: 5 });
       passUntil(session, () => session.isSolved);
+      session.act({ type: "propose", node: 5, text: "blue" });
       session.advance(3_000);
       const noteText = [...session.revealedNotes].map(({ text }) => text).join();
       assert.doesNotMatch(noteText, /Node 5 can no longer win/);

@@ -11,6 +11,7 @@ import { sharedText } from "../browser_unit/shared_text.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, openPage, textOfPage } from "./kit/browser.ts";
+import { screenshot } from "./kit/screens.ts";
 
 type NodeAction =
   | "Kill"
@@ -157,6 +158,69 @@ describeInBrowser("learn", (test) => {
       await close();
     });
   }
+
+  test("the first lesson explains a rejected pre-vote, and its hint works", async (browser) => {
+    const { page, close } = await openPage(browser, "learn");
+    const user = mouse(page);
+    await waitUntil(user, async () => await leaderOn(page) > 0);
+    await user.waits();
+    const leader = await leaderOn(page);
+    const follower = leader === 1 ? 2 : 1;
+    await user.does(leader, "Kill");
+    await user.does(3, "Expire timer");
+    const time = page.getByRole("slider");
+    await time.fill(`${Number(await time.inputValue()) + 400}`);
+    await page.getByText(`Node ${follower} rejects the pre-vote request of node 3: it recently`)
+      .waitFor();
+    await page.getByText("Hint").click();
+    await screenshot(page, "rejected_pre_vote");
+    await user.does(follower, "Kill");
+    await user.does(follower, "Start");
+    await user.does(3, "Expire timer");
+    await user.waits();
+    assert.equal(await leaderOn(page), 3);
+    await close();
+  });
+
+  test("the lesson on members agrees with its drawing, also after a lost quorum", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "members" });
+    const user = mouse(page);
+    const spare = page.getByRole("button", { name: /^Node 4:/ });
+    assert.match((await spare.textContent())!, /Running not a member/);
+    await screenshot(page, "members");
+    await user.does(2, "Kill");
+    await user.waits();
+    await user.does(2, "Start");
+    await waitUntil(user, async () => await leaderOn(page) > 0);
+    await user.waits();
+    await solutions["members"]!(user, page);
+    await waitUntil(user, () => page.getByRole("link", { name: "Next:" }).isVisible());
+    assert.doesNotMatch(await page.locator(".task").innerText(), /the whole time/);
+    await close();
+  });
+
+  test("Heal works for a node that is down, and space plays after a click", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
+    const user = mouse(page);
+    const button = (name: string) => page.getByRole("button", { name, exact: true });
+    await user.does(5, "Kill");
+    await button("Isolate").click();
+    assert.equal(await button("Heal the network").isEnabled(), true);
+    await user.heals();
+    await page.getByText("The network is healed").waitFor();
+
+    await user.does(4, "Kill");
+    await page.keyboard.press("Space");
+    await button("Pause").waitFor();
+    await page.getByRole("button", { name: /^Node 4:/ }).click();
+    await page.keyboard.press("Space");
+    await button("Play").waitFor();
+    assert.equal(await page.getByText("Node 4 restarts").count(), 0);
+    // A keyboard user still activates a button with space.
+    await button("Start").press("Space");
+    await page.getByText("Node 4 restarts").waitFor();
+    await close();
+  });
 
   test("the learn page sends only one command while a key is held down, and its logs can be scrolled by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });

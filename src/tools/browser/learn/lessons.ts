@@ -52,9 +52,9 @@ const elect: Lesson = {
     task: "Make node 3 the leader.",
     hint:
       "The node whose timer expires first usually wins. Press Start over, select node 3, press " +
-      "Expire timer, then press Play. Nodes reject candidates while they receive heartbeats. " +
-      "If there already is a leader, kill it first, then expire the timer of node 3 before " +
-      "the other node's timer expires.",
+      "Expire timer, then press Play. A node rejects candidates for a while after each " +
+      "heartbeat. So if there already is a leader, pause and kill it. Kill and start the other " +
+      "follower, which makes it forget the heartbeat. Then expire the timer of node 3.",
     isReached: ({ picture }) => leaderOf(picture)?.id === 3,
     conclusion:
       "Node 3 is the leader. Each node has one vote per term, so a term cannot have two leaders. " +
@@ -114,6 +114,9 @@ function isHealed(picture: Picture): boolean {
   return partitionSides(picture)[0]?.length === picture.nodes.length;
 }
 
+/** The log index of "red", the last command that the lesson itself sends. */
+const RED_INDEX = 3;
+
 const heal: Lesson = {
   id: "heal",
   title: "Heal a partition",
@@ -125,7 +128,7 @@ const heal: Lesson = {
       .until(({ picture }) => picture.nodes.every(({ commitIndex }) => commitIndex === 2))
       .act({ type: "split", nodes: [1, 2] })
       .act({ type: "propose", node: 1, text: "red" })
-      .until(({ picture }) => picture.nodes[1]!.lastIndex === 3)
+      .until(({ picture }) => picture.nodes[1]!.lastIndex === RED_INDEX)
       .scenario();
   },
   notes: [
@@ -152,9 +155,11 @@ const heal: Lesson = {
     task: "Commit a new command. Then make all five logs the same again.",
     hint: "Wait until node 3, 4 or 5 is the leader, and send it a command. Then heal the network " +
       "and wait for the logs to catch up.",
-    isReached: ({ picture, committed, actions }) =>
-      actions.some(({ action }) => action.type === "propose" && committed.includes(action.text)) &&
-      isHealed(picture) && haveSameLog(picture.nodes),
+    isReached: ({ picture, committed }) =>
+      isHealed(picture) && haveSameLog(picture.nodes) &&
+      picture.nodes[0]!.entries.some(({ index, text }) =>
+        index > RED_INDEX && committed.includes(text)
+      ),
     conclusion: `All five logs are identical, and no committed entry is missing. If "red" is ` +
       "gone, no guarantee was broken: its client never received an acknowledgement.",
   },
@@ -185,7 +190,10 @@ const oldTerm: Lesson = {
         "log of node 5 ends in a newer term, so nodes 3 and 4 would vote for it.",
     },
     {
-      when: ({ committed }) => committed.includes("blue"),
+      when: ({ picture }) =>
+        picture.nodes.some((node) =>
+          node.commitIndex >= DISPUTED_INDEX && termAt(node, DISPUTED_INDEX) === 1
+        ),
       text: "Now a majority has an entry from the leader's current term. That entry is " +
         "committed, and so are all entries before it. Node 5 can no longer win an election. " +
         "Press Start over to see the danger.",
@@ -239,7 +247,8 @@ const members: Lesson = {
     hint: "Press Play, select node 4 and add it. After it has become a voter, select node 3 and " +
       "remove it.",
     isReached: ({ voters }) => voters.join() === "1,2,4",
-    conclusion: "The cluster tolerates one failure again, and it served clients the whole time. " +
+    conclusion: "Node 4 has replaced node 3. Such a change needs no downtime: the cluster serves " +
+      "clients whenever a majority of its members is running and connected. " +
       "Now try to remove the leader: it commits its own removal, and then the other nodes elect " +
       "a new leader.",
   },

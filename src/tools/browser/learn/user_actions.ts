@@ -45,13 +45,6 @@ function isMember({ facts, node }: LearnSession): boolean {
   return facts.voters.includes(node);
 }
 
-function isHealed({ facts }: LearnSession): boolean {
-  const running = facts.picture.nodes.filter(({ role }) => role !== "unreachable");
-  return running.every(({ id, reaches }) =>
-    running.every((other) => other.id === id || reaches.includes(other.id))
-  );
-}
-
 export const nodeActions: readonly UserAction[] = [
   {
     key: "K",
@@ -96,7 +89,7 @@ export const healAction: UserAction = {
   key: "H",
   summary: "Heal the network",
   labelOf: () => "Heal the network",
-  actionOf: (session) => isHealed(session) ? null : { type: "heal" },
+  actionOf: ({ facts }) => facts.hasCutLinks ? { type: "heal" } : null,
 };
 
 export const sendAction: UserAction = {

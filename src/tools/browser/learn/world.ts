@@ -54,6 +54,8 @@ export interface WorldFacts {
   readonly committed: readonly string[];
   /** The voters in the latest committed configuration. */
   readonly voters: readonly number[];
+  /** True if any link is cut, even that of a node that is down or is not a member. */
+  readonly hasCutLinks: boolean;
   readonly events: readonly WorldEvent[];
   /** The user's actions since `startMs`, in order. */
   readonly actions: readonly TimedAction[];

@@ -6,7 +6,8 @@
  */
 import type { Message } from "../../../core/consensus/messages.ts";
 import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
-import type { Configuration } from "../../../base/types.ts";
+import type { CoreNode } from "../../simulator/cores/node.ts";
+import type { Configuration, NodeId } from "../../../base/types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
 import { joinWithAnd } from "../../incident/report/wording.ts";
 import { entryLabel, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
@@ -39,6 +40,20 @@ export function describeChange(
     return `${name} ${reason}requests pre-votes`;
   }
   return describeLostEntries(before.drawnNode, after.drawnNode);
+}
+
+export function isRejectedPreVote(message: Message): boolean {
+  return message.type === "requestVoteResponse" && message.preVote && !message.voteGranted;
+}
+
+/** Explains the rejection that `voter` has just sent. */
+export function describeRejectedPreVote({ id, core, timers }: CoreNode, candidate: NodeId): string {
+  const rejects = `Node ${id} rejects the pre-vote request of node ${candidate}`;
+  if (core.isLeader) return `${rejects}: node ${id} is the leader`;
+  if (core.leaderId !== null && timers.has("leaderContact")) {
+    return `${rejects}: it recently received a heartbeat from node ${core.leaderId}`;
+  }
+  return `${rejects}: the log or the term of node ${candidate} is out of date`;
 }
 
 export function describeMembers(before: Configuration, after: Configuration): string | null {

@@ -11,7 +11,14 @@ import type { Action, Scenario, TimedAction, WorldEvent, WorldFacts } from "./wo
 import { perform } from "./world_actions.ts";
 import { type TimedMessage, WorldCluster } from "./world_cluster.ts";
 import { captureNode, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
-import { describeChange, describeMembers, messageKind, messageLabel } from "./world_events.ts";
+import {
+  describeChange,
+  describeMembers,
+  describeRejectedPreVote,
+  isRejectedPreVote,
+  messageKind,
+  messageLabel,
+} from "./world_events.ts";
 
 interface WorldFrame {
   readonly atMs: number;
@@ -20,6 +27,7 @@ interface WorldFrame {
   /** The number of committed entries. */
   readonly committedCount: number;
   readonly configuration: Configuration;
+  readonly hasCutLinks: boolean;
   /** The number of events recorded up to this frame. */
   eventCount: number;
 }
@@ -118,6 +126,7 @@ export class WorldRun {
         .filter(({ configuration, isNoop }) => configuration === undefined && isNoop !== true)
         .map(({ payload }) => payload),
       voters: sortedMemberIds(frame.configuration.voters),
+      hasCutLinks: frame.hasCutLinks,
       events: this.events.slice(0, frame.eventCount),
       violation: atMs < this.nowMs ? null : this.violation,
     };
@@ -152,6 +161,12 @@ export class WorldRun {
       return capture;
     });
     cluster.changedNodes.clear();
+    const messages = cluster.visibleMessages;
+    for (const sent of messages) {
+      if (!isRejectedPreVote(sent.message)) continue;
+      if (last?.messages.some(({ number }) => number === sent.number)) continue;
+      this.#addEvent(describeRejectedPreVote(cluster.node(sent.from), sent.to));
+    }
     const { committed } = cluster.checker;
     let configuration = last?.configuration ?? cluster.node(1).core.configuration;
     for (let position = last?.committedCount ?? 0; position < committed.length; position += 1) {
@@ -168,9 +183,10 @@ export class WorldRun {
     this.#frames.push({
       atMs: this.nowMs,
       nodeCaptures,
-      messages: cluster.visibleMessages,
+      messages,
       committedCount: committed.length,
       configuration,
+      hasCutLinks: cluster.cutLinks.size > 0,
       eventCount: this.events.length,
     });
   }

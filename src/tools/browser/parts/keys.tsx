@@ -35,8 +35,27 @@ export function useShortcuts(effectOf: ShortcutHandlers): [boolean, (isOn: boole
       event.preventDefault();
       if (!event.repeat || event.key.startsWith("Arrow")) effect();
     };
-    addEventListener("keydown", listen);
-    return () => removeEventListener("keydown", listen);
+    // A control keeps the focus after a mouse click, but space must not repeat that click. If the
+    // user has reached the control with the keyboard, space activates it as usual.
+    let clicked: Element | null = null;
+    const noteClick = ({ detail }: MouseEvent) => {
+      const focused = document.activeElement;
+      clicked = detail > 0 && !focused?.matches("input, select") ? focused : null;
+    };
+    const interceptSpace = (event: KeyboardEvent) => {
+      if (event.key === "Tab") clicked = null;
+      const effect = event.key === " " && event.target === clicked && newest.current(event.key);
+      if (!effect) return;
+      event.preventDefault();
+      event.stopPropagation();
+      if (!event.repeat) effect();
+    };
+    const end = new AbortController();
+    const { signal } = end;
+    addEventListener("click", noteClick, { signal });
+    addEventListener("keydown", interceptSpace, { signal, capture: true });
+    addEventListener("keydown", listen, { signal });
+    return () => end.abort();
   }, [isOn]);
   return [isOn, setOn];
 }

@@ -21,6 +21,8 @@ export type DrawnWitnessState = "idle" | "active" | "no vote";
 export interface DrawnNode {
   readonly id: number;
   readonly role: DrawnRole;
+  /** Replaces the name of the role. A running node outside the cluster is drawn as unreachable. */
+  readonly label?: string;
   /** An extra note to display, such as why the node is unreachable, or "". */
   readonly note: string;
   readonly term: number;

@@ -21,21 +21,19 @@ const roleLabels: Readonly<Record<DrawnRole, string>> = {
 };
 
 export function roleLabel(
-  { role, witnessState }: Pick<DrawnNode, "role" | "witnessState">,
+  { role, label, witnessState }: Pick<DrawnNode, "role" | "label" | "witnessState">,
 ): string {
+  if (label !== undefined) return label;
   const showsRole = role === "leader" || role === "candidate";
   return witnessState === undefined || showsRole ? roleLabels[role] : "Witness";
 }
-
-/** The maximum number of characters that fit in the last text line of a drawn node. */
-const CHARACTERS_MAX = 10;
 
 /** Returns the term, the state of a witness, or the reason why the node is unreachable. */
 export function nodeStatusLine({ role, note, term, witnessState }: DrawnNode): string {
   if (witnessState !== undefined && (role === "follower" || role === "learner")) {
     return witnessState;
   }
-  if (role === "unreachable" && note !== "" && note.length <= CHARACTERS_MAX) return note;
+  if (role === "unreachable" && note !== "" && note !== role) return note;
   // The term is unknown if the node has never responded.
   return role === "unreachable" && term === 0 ? "" : `term ${term}`;
 }
