@@ -85,6 +85,8 @@ type UntimedClusterEvent = Omit<ClusterEvent, "timeMs">;
 export class EventMerger {
   #bufferedEvents: NodeEvent[] = [];
   #lastReportedTerm: Term = 0;
+  /** The terms for which the leader's own report of its election is buffered. */
+  readonly #electedTerms = new Set<Term>();
   #machineVersion: MachineVersion = 0;
   #members: KnownMembers | null = null;
   /** Every member reports each recovery. These are the reports that were taken for them. */
@@ -104,6 +106,8 @@ export class EventMerger {
       const isInSync = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
       const timeMs = isInSync ? number : nowMs - ageMs;
       const event = { nodeId, number, name, message, timeMs, details: JSON.parse(details) };
+      const { term, leader = nodeId }: EventDetails = event.details;
+      if (name === "leader" && leader === nodeId) this.#electedTerms.add(term ?? 0);
       if (!isRecovery(event) || this.#addOrMergeRecovery(event)) this.#bufferedEvents.push(event);
     }
   }
@@ -204,15 +208,23 @@ export class EventMerger {
     return [{ event: "alarm", message: `ALARM: ${what}`, fields }];
   }
 
-  /** A term has at most one leader (§5.2), so the first report of each term is enough. */
+  /**
+   * A term has at most one leader (§5.2), so the first report of each term is enough. Only the
+   * leader knows when it was elected. A follower also reports an old leader after its own restart.
+   */
   #reportLeader(
     nodeId: NodeId,
     { term = 0, leader = nodeId }: EventDetails,
   ): UntimedClusterEvent[] {
     this.#leaderlessNodes.delete(nodeId);
+    const isElection = this.#electedTerms.delete(term);
     if (term <= this.#lastReportedTerm) return [];
     this.#lastReportedTerm = term;
     this.#leaderlessNodes.clear();
+    if (!isElection) {
+      const message = `node ${nodeId} follows node ${leader}, the leader of term ${term}`;
+      return [{ event: "leader", message, fields: { leader, term, follower: nodeId } }];
+    }
     const message = `node ${leader} became leader, term ${term}`;
     return [{ event: "leader", message, fields: { leader, term } }];
   }

@@ -100,6 +100,14 @@ describe("EventMerger", () => {
     );
   });
 
+  it("claims an election only if the leader reports it", () => {
+    const follows: NodeEvent = [2, 5, "leader", { term: 2, leader: 1 }];
+    assert.deepEqual(merged([follows]), ["-5 leader: node 2 follows node 1, the leader of term 2"]);
+    assert.deepEqual(merged([follows, [1, 5, "leader", { term: 2 }]]), [
+      "-5 leader: node 1 became leader, term 2",
+    ]);
+  });
+
   it("holds back events that are newer than the cutoff time", () => {
     const events: NodeEvent[] = [[1, 0.1, "stopping"], [2, 2, "stopping"]];
     assert.deepEqual(merged(events, NOW_MS - 1000), ["-2 stopping: node 2 is stopping"]);
