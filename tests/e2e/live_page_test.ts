@@ -1,15 +1,50 @@
-/** Opens the live page in a real browser, on a demo whose nodes are killed, paused and isolated. */
+/** Opens the live page of the binary in a real browser. */
 import { Buffer } from "node:buffer";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { newSecret } from "../../src/core/transport/cluster_secret.ts";
 import { describeInBrowser, openLink } from "../tools/browser/kit/browser.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { startRaft } from "./kit/run_raft.ts";
+import { assertExit, runRaft, startRaft } from "./kit/run_raft.ts";
+import { plainVariables } from "./kit/tls_everywhere.ts";
 
-describeInBrowser("the live page of raft demo", (test) => {
-  test("shows node failures and recoveries as they happen", async (browser) => {
+describeInBrowser("the live page of the binary", (test) => {
+  test("works with a cluster secret and --http-tls", async (browser) => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-e2e-page-"));
+    const token = "a-token-of-many-characters";
+    writeFileSync(join(folder, "token"), token);
+    const [listen, http] = (await findFreePorts(2)).map((port) => `127.0.0.1:${port}`);
+    const environment = { ...plainVariables, RAFT_SECRET: newSecret() };
+    const node = startRaft([
+      ...["start", "--id", "1", "--bootstrap", "--listen", listen!],
+      ...["--http", http!, "--http-tls", "--http-token", "token"],
+    ], { folder, environment });
+    try {
+      assertExit(await runRaft(["wait", "leader", "-e", listen!], { environment }), 0);
+      assertExit(await runRaft(["put", "color", "blue", "-e", listen!], { environment }), 0);
+      // The browser does not know the certificate authority that the secret defines.
+      const { page, close } = await openLink(browser, `https://${http}/`, {
+        ignoreHTTPSErrors: true,
+      });
+      await page.getByRole("heading", { name: "Healthy" }).waitFor();
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+      await page.getByRole("region", { name: "Changed keys" }).getByText("color").waitFor();
+      await page.getByText(/\b1 key/).waitFor();
+      await page.getByRole("link", { name: "Keys", exact: true }).click();
+      await page.getByRole("link", { name: "color" }).click();
+      await page.getByRole("region", { name: "Key", exact: true }).getByText("blue").waitFor();
+      await close();
+    } finally {
+      node.signal("SIGTERM");
+      await node.ended;
+      rmSync(folder, { recursive: true });
+    }
+  });
+
+  test("shows the node failures and recoveries of raft demo as they happen", async (browser) => {
     const directory = mkdtempSync(join(tmpdir(), "raft-e2e-page-"));
     // Another test's demo uses the default ports. A demo spaces its nodes ten ports apart.
     const [port] = await findFreePorts(40);

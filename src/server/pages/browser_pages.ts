@@ -44,6 +44,7 @@ export interface BrowserPagesOptions extends Pick<DataPagesOptions, "node"> {
   readonly loadHistory: () => LiveLoad;
   /** Returns what the node is waiting for before it can start, or null. */
   readonly waitReason?: () => string | null;
+  readonly hasStopped?: () => boolean;
   /** Returns the client with which keys are read, or null while the node is starting. */
   readonly client: () => RaftClient | null;
 }
@@ -114,12 +115,11 @@ export class BrowserPages {
   }
 
   async #livePage(request: PageRequest): Promise<Page> {
-    const { guard, clock } = this.#options;
+    const { guard } = this.#options;
     const refusal = await guard.denialResponse(request);
     const isTrusted = refusal === null;
     const seen = Number(new URLSearchParams(request.query).get("after"));
-    const view = await this.#options.view(isTrusted, seen) ??
-      startingView(clock.wallMs(), this.#options.waitReason?.() ?? STARTING);
+    const view = await this.#options.view(isTrusted, seen) ?? viewWithoutNode(this.#options);
     const withheld: RedactedViewFields = !isTrusted
       ? {
         events: null,
@@ -199,12 +199,14 @@ function polledJsonPage(status: number, body: string): Page {
   return { status, contentType: JSON_TYPE, body, headers: HEADERS, isPolled: true };
 }
 
-function startingView(atMs: number, note: string): LiveView {
+function viewWithoutNode({ clock, waitReason, hasStopped }: BrowserPagesOptions): LiveView {
+  const note = waitReason?.() ?? STARTING;
   return {
     look: 0,
-    atMs,
+    atMs: clock.wallMs(),
     clusterName: null,
     servedBy: null,
+    nodeState: hasStopped?.() ? "stopped" : "starting",
     endpoints: [],
     members: [],
     health: unknownVerdict(note, []),

@@ -11,6 +11,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
+import type { PageCommand } from "../../core/wire/messages/live_view.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import { LoadHistory } from "./feeds/load_history.ts";
@@ -24,6 +25,8 @@ export interface ClusterPagesOptions {
   readonly listen: Address;
   /** Without a token, events and data are hidden from all clients. */
   readonly token?: string;
+  /** The command that prints the link, which the page's advice names. */
+  readonly command: PageCommand;
 }
 
 export interface ClusterPages {
@@ -41,9 +44,9 @@ export interface ClusterPages {
  */
 export async function openClusterPages(
   { network, clock }: Pick<Runtime, "network" | "clock">,
-  { client, listen, token }: ClusterPagesOptions,
+  { client, listen, token, command }: ClusterPagesOptions,
 ): Promise<ClusterPages> {
-  const watcher = new ClusterWatcher({ client, clock, servedBy: null });
+  const watcher = new ClusterWatcher({ client, clock, servedBy: null, command });
   const history = new LoadHistory(clock);
   const secret = token === undefined ? null : new TextEncoder().encode(token);
   const guard = new PageGuard(secret && (() => Promise.resolve(secret)), { data: true });

@@ -112,10 +112,15 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   const history = new LoadHistory(clock);
   const browserPages = new BrowserPages({
     waitReason: () => waiting,
+    hasStopped: () => hasStopped,
     // Cache the token, because each open browser tab sends several requests per second.
     guard: new PageGuard(readToken && cachedReader(TOKEN_MS, { read: readToken, clock }), options),
     clock,
-    view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
+    async view(isTrusted, seen) {
+      const view = await watcher?.view(isTrusted, seen);
+      // If the node was detached during the wait, the view is empty.
+      return watcher === null ? null : view ?? null;
+    },
     loadHistory: () => history.read(),
     client: () => node?.client ?? null,
     node: () => node,

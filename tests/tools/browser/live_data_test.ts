@@ -11,7 +11,7 @@ import { eventually, TEST_TIMEOUT_MS } from "../../e2e/kit/eventually.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, openLink } from "./kit/browser.ts";
 import { PageCluster, TOKEN } from "./kit/page_cluster.ts";
-import { screenshotThemes } from "./kit/screens.ts";
+import { screenshot, screenshotThemes } from "./kit/screens.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const ODD_NAME = `z"'; ${MARKUP}`;
@@ -42,6 +42,14 @@ const shop = defineStateMachine({ notes: new Map<string, string>() })
     schedule.expire(text, { afterMs: 0 });
     schedule.expire("later", { key: "hold/7", afterMs: 3_600_000 });
     effects.mail("ann@example.com");
+  })
+  .command("hold", z.number(), (_, count, { schedule }) => {
+    for (let at = 0; at < count; at += 1) {
+      schedule.expire("later", { key: `many/${at}`, afterMs: 7_200_000 });
+    }
+  })
+  .command("release", z.number(), (_, count, { cancel }) => {
+    for (let at = 0; at < count; at += 1) cancel(`many/${at}`);
   })
   .command("grow", z.number(), ({ notes }, count) => {
     for (let at = 0; at < count; at += 1) notes.set(`note ${at}`, "text");
@@ -79,12 +87,13 @@ function panel(page: Page, name: string): Locator {
 }
 
 async function refreshUntil(region: Locator, text: string | RegExp): Promise<void> {
-  const refresh = region.getByRole("button", { name: "Refresh" });
+  // A view has only one such button. With more, the click would fail.
+  const refresh = region.page().getByRole("button", { name: "Refresh" });
   await eventually({
     what: `the text ${text}`,
     look: async () => {
       await refresh.click();
-      await refresh.waitFor();
+      await region.getByText("Loading…").waitFor({ state: "detached" });
       return await region.getByText(text).count() > 0 || null;
     },
   });
@@ -114,6 +123,15 @@ describeInBrowser("the SQL view", (test) => {
     await page.getByRole("button", { name: "Next page" }).click();
     await page.getByText("customer 150").waitFor();
     assert.equal(await panel(page, "Rows of orders").locator("tbody tr").count(), 50);
+    assert.equal(await page.locator(":focus").innerText(), "Next page");
+    await runScript(cluster, "UPDATE orders SET note = 'edited' WHERE id = 150");
+    await refreshUntil(panel(page, "Rows of orders"), "edited");
+    await page.getByLabel("Read-only query").fill("SELECT 'unfinished'");
+    await follow("Overview");
+    await panel(page, "Members").waitFor();
+    await follow("SQL");
+    await page.getByText("Rows 101 to 150").waitFor();
+    assert.equal(await page.getByLabel("Read-only query").inputValue(), "SELECT 'unfinished'");
 
     const statements = panel(page, "Running statements");
     await page.getByLabel("Read-only query").fill(`${NUMBERS} SELECT count(*) FROM n`);
@@ -126,6 +144,10 @@ describeInBrowser("the SQL view", (test) => {
     await refreshUntil(statements, /holds the write lock/);
     await screenshotThemes(page, "sql");
 
+    await page.goto(`${cluster.origins[0]}/#view=sql&table=missing`);
+    await page.getByText("The table in this link does not exist").waitFor();
+    assert.equal(await page.getByRole("region", { name: "Rows of" }).count(), 0);
+    await screenshot(page, "missing_table");
     await follow("stale");
     await panel(page, "Rows of stale").getByText(/no such table/).waitFor();
     await follow(ODD_NAME);
@@ -267,6 +289,18 @@ describeInBrowser("the state view", (test) => {
     }
     await screenshotThemes(page, "state");
     await assertAccessible(page);
+
+    await client.hold(250);
+    await refreshUntil(work, "Rows 1 to 100");
+    for (const rows of ["Rows 101 to 200", "Rows 201 to 253"]) {
+      await work.getByRole("button", { name: "Next page" }).click();
+      await work.getByText(rows).waitFor();
+    }
+    await client.release(250);
+    await page.getByRole("button", { name: "Refresh" }).click();
+    await work.getByText("hold/7").waitFor();
+    assert.equal(await work.locator("tbody tr").count(), 3);
+
     await client.grow(20_000);
     await cluster.nodes[1]!.stop({ handOver: false });
     await refreshUntil(state, /too large/);

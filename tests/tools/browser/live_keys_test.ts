@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { after } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { acquireLock, KeyValueClient, Raft, RaftMonitor, runOnce } from "../../../mod.ts";
+import { eventually } from "../../e2e/kit/eventually.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, openLink } from "./kit/browser.ts";
@@ -40,6 +41,7 @@ const HOSTILE: readonly (string | Uint8Array)[] = [
 
 interface Served {
   readonly origin: string;
+  readonly store: KeyValueClient;
   close(): Promise<void>;
 }
 
@@ -71,6 +73,7 @@ async function serve(): Promise<Served> {
   await runOnce(store, "zone/report", { withinMs: 3_600_000, value: "worker-1" }, () => {});
   return {
     origin: `http://${monitor.address}`,
+    store,
     async close() {
       await lock.release();
       await raft.stop();
@@ -171,7 +174,7 @@ describeInBrowser("the key browser", (test) => {
 
       await page.goto(page.url().replace("prefix=hostile%2F", "key=settings/banner"));
       assert.equal(await value.innerText(), MARKUP);
-      await page.getByText("2 h", { exact: true }).waitFor();
+      await page.getByText(/^2 h \d+ min$/).waitFor();
       const history = await page.locator(".history td :is(pre, i)").allInnerTexts();
       assert.deepEqual(history, [MARKUP, "deleted", '{\n  "text": "Closed on Monday"\n}']);
       await check(page, "key");
@@ -188,6 +191,115 @@ describeInBrowser("the key browser", (test) => {
     await page.reload();
     await page.getByRole("link", { name: "orders/" }).waitFor();
     await close();
+  });
+
+  test("rejects a token that does not fit into a header, and stays live", async (browser) => {
+    const { page, close } = await open(browser, "");
+    const rejection = page.getByText("This token was rejected");
+    for (const token of ["пароль", `“${TOKEN}”`, "x".repeat(100_000)]) {
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+      await rejection.waitFor();
+      await page.reload();
+      await rejection.waitFor();
+      await page.getByRole("heading", { name: "Healthy" }).waitFor();
+    }
+    await page.getByRole("link", { name: "Keys", exact: true }).click();
+    await page.getByText("Keys, locks and jobs").waitFor();
+    await rejection.waitFor();
+    await page.getByLabel("Token").fill(TOKEN);
+    await page.getByRole("button", { name: "Unlock" }).press("Enter");
+    await page.getByRole("link", { name: "orders/" }).waitFor();
+    assert.equal(await page.locator("main:focus").count(), 1);
+    await close(/status of 403/);
+  });
+
+  test("reads again on Find, and keeps the focus, the input and the position", async (browser) => {
+    const { store } = await (served ??= serve());
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys`);
+    const link = (name: string) => page.getByRole("link", { name, exact: true });
+    const search = page.getByRole("searchbox");
+    await search.fill("zone/new/");
+    await page.keyboard.press("Enter");
+    await page.getByText("No key matches").waitFor();
+    await store.put("zone/new/a", "1");
+    await page.keyboard.press("Enter");
+    await link("a").waitFor();
+
+    await search.fill("orders/");
+    await page.keyboard.press("Enter");
+    await link("Next page").press("Enter");
+    await link("000100").waitFor();
+    await page.keyboard.press("Enter");
+    await link("000200").waitFor();
+    await search.fill("unfinished");
+    await link("Overview").click();
+    await page.getByRole("region", { name: "Members" }).waitFor();
+    await link("Keys").click();
+    await link("000200").waitFor();
+    assert.equal(await search.inputValue(), "unfinished");
+
+    // The request must still be running at the second click.
+    const { promise: clicked, resolve } = Promise.withResolvers<void>();
+    await page.route("**/live/keys?*", (route) => clicked.then(() => route.continue()));
+    await page.getByRole("button", { name: "Refresh" }).dblclick({ delay: 50 });
+    await page.getByText("Loading…").waitFor();
+    resolve();
+    await page.getByText("Read at").waitFor();
+    await close();
+  });
+
+  test("shows a key in the same way in every view", async (browser) => {
+    const { store } = await (served ??= serve());
+    const prefix = new TextEncoder().encode("zone/same/");
+    for (const name of ["inv\u202egnp.exe", "❤️ 👩‍💻"]) {
+      await store.put(`zone/same/${name}`, "a\u202eb");
+    }
+    await store.put(Uint8Array.of(...prefix, 0xff), Uint8Array.of(0xff));
+    const expected = ["inv\\xe2\\x80\\xaegnp.exe", "❤️ 👩‍💻", "\\xff"];
+    const { page, close } = await open(browser, `token=${TOKEN}`);
+    const changes = page.getByRole("region", { name: "Changed keys" });
+    for (const name of expected) {
+      await changes.getByText(`zone/same/${name}`, { exact: true }).waitFor();
+    }
+    assert.doesNotMatch(await changes.innerText(), /\u202e|base64/);
+    await changes.scrollIntoViewIfNeeded();
+    await check(page, "changes");
+    await page.goto(`${page.url().split("#")[0]}#view=keys&prefix=zone/same/`);
+    await page.locator(".level a").first().waitFor();
+    assert.deepEqual(await page.locator(".level a").allInnerTexts(), expected);
+    await close();
+  });
+
+  test("lists the holder and the waiters of a lock in order", async (browser) => {
+    const { store } = await (served ??= serve());
+    const since = "2020-02-03T12:00:00Z";
+    const acquire = (pid: number) =>
+      acquireLock(store, "zone/queue", {
+        value: JSON.stringify({ host: MARKUP, pid, since }),
+        ttlMs: 600_000,
+      });
+    const locks = [];
+    for (const pid of [30, 10, 20]) {
+      locks.push(acquire(pid));
+      await eventually({
+        what: "a place in the queue",
+        look: async () => (await store.list("zone/queue/")).items.length === locks.length || null,
+      });
+    }
+    const { page, close } = await open(browser, `token=${TOKEN}&view=locks&prefix=zone/`);
+    const clients = page.getByRole("row", { name: "zone/queue" }).getByRole("listitem");
+    await clients.first().waitFor();
+    const texts = await clients.allInnerTexts();
+    assert.deepEqual(texts.map((text) => text.split("\n")[0]), [
+      `Held by process 30 on ${MARKUP}`,
+      `Waiting: process 10 on ${MARKUP}`,
+      `Waiting: process 20 on ${MARKUP}`,
+    ]);
+    for (const text of texts) assert.match(text, /since \d Feb \d\d:\d\d:00, token \d+/);
+    await check(page, "lock_queue");
+    await close();
+    for (const lock of locks) await (await lock).release();
   });
 
   test("indents JSON without changing its data, and copies only exact values", async (browser) => {

@@ -1,12 +1,20 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
+import { KeyValueClient, KeyValueStore } from "../../../mod.ts";
 import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
 import { figuresOf } from "../../../src/tools/browser/live/figures.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
-import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
+import {
+  describeInBrowser,
+  type OpenedPage,
+  openLink,
+  type OpenOptions,
+  openPage,
+} from "./kit/browser.ts";
 import { MockCluster } from "./kit/live_views.ts";
+import { PageCluster, TOKEN } from "./kit/page_cluster.ts";
 import { SCREENS, screenshot } from "./kit/screens.ts";
 
 function withSql(view: LiveView): LiveView {
@@ -46,6 +54,19 @@ describe("the key figures", () => {
     assert.deepEqual(valuesOf(withSql(view))[1], ["3 MiB", null]);
   });
 
+  it("omit the size in an old snapshot, and the backups that a restarted node has forgotten", () => {
+    const cluster = new MockCluster();
+    cluster.setDown([2, 3]);
+    cluster.elect(null);
+    const view = cluster.view();
+    const members = view.members.map(({ status, ...member }) => ({
+      ...member,
+      status: status && { ...status, commitIndex: 900, appliedIndex: 900 },
+    }));
+    const [, size, , backup] = figuresOf({ ...view, members, backup: { ageMs: null, everyMs: 1 } });
+    assert.deepEqual([size!.value, backup!.value], ["Unknown", "Unknown"]);
+  });
+
   it("are unknown if the nodes are too old to report them", () => {
     const { backup: _, members, ...view } = new MockCluster().view();
     const old = members.map((member) => ({ ...member, activity: null }));
@@ -79,6 +100,77 @@ const styleOf = (page: Page, selector: string, property: string): Promise<string
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
 describeInBrowser("the overview", (test) => {
+  test("states nothing false while the nodes of a real cluster restart", async (browser) => {
+    await using cluster = await PageCluster.start(() => new KeyValueStore());
+    await new KeyValueClient(cluster.nodes[0]!).put("color", "blue");
+    const link = `${cluster.origins[0]}/#token=${TOKEN}`;
+    const { page, close } = await openLink(browser, link, { reducedMotion: "reduce" });
+    const headline = (name: string) => page.getByRole("heading", { level: 1, name }).waitFor();
+    const size = page.locator(".figure", { hasText: "Store size" });
+    await size.getByText("1 key").waitFor();
+    await page.getByText(/Term \d+ since/).waitFor();
+
+    // Node 1 is a follower. After its restart, it only learns who the leader is.
+    await cluster.stop(0);
+    await cluster.startPage(0);
+    await headline("This node is starting");
+    await screenshot(page, "starting");
+    const restartMs = Date.now();
+    await cluster.startNode(0);
+    await headline("Healthy");
+    const events = page.getByRole("region", { name: "Events" });
+    await events.getByText(/node 1 follows node 2|node 2 became leader/).first().waitFor();
+    await screenshot(page, "restarted");
+    for (
+      const time of await events.locator("li", { hasText: "became leader" }).locator("time").all()
+    ) {
+      assert.ok(Date.parse((await time.getAttribute("datetime"))!) < restartMs);
+    }
+
+    for (const at of [0, 1, 2]) await cluster.stop(at);
+    await cluster.startPage(0);
+    await cluster.startNode(0);
+    await headline("No quorum");
+    assert.equal(await size.locator("b").innerText(), "Unknown");
+    await screenshot(page, "no_quorum");
+
+    await page.getByRole("link", { name: "Keys", exact: true }).click();
+    await page.getByRole("alert").getByText("Cannot read the keys").waitFor();
+    for (const at of [1, 2]) {
+      await cluster.startPage(at);
+      await cluster.startNode(at);
+    }
+    await page.getByRole("link", { name: "color" }).waitFor();
+    await page.getByRole("link", { name: "Overview" }).click();
+    await size.getByText("1 key").waitFor();
+    await close(/Failed to load resource/);
+  });
+
+  test("dates the term only by its election", async (browser) => {
+    const cluster = new MockCluster();
+    const { page, close } = await open(browser, cluster);
+    await page.getByText(/Term 7 since/).waitFor();
+    const { events } = cluster.view();
+    cluster.extra = { events: events!.map(({ electedTerm: _, ...event }) => event) };
+    await page.getByText(/Term 7\.$/).waitFor();
+    await close();
+  });
+
+  test("names the link of raft dev, and not a file or the demo", async (browser) => {
+    const cluster = new MockCluster({ members: 1, leader: 1 });
+    const locked = { events: null, changes: null, refusal: "No token", takesToken: true };
+    cluster.extra = { servedBy: null, command: "raft dev", ...locked };
+    let hasEnded = false;
+    const answers = (path: string) => hasEnded ? undefined : cluster.respond(path);
+    const { page, close } = await open(browser, cluster, { answers });
+    await page.getByLabel("Token (from the link that raft dev printed)").waitFor();
+    hasEnded = true;
+    await page.getByRole("heading", { name: "No response from raft dev" }).waitFor();
+    await screenshot(page, "dev");
+    assert.doesNotMatch(await page.locator("main").innerText(), /demo|--http-token/);
+    await close(/status of 404/);
+  });
+
   for (const [name, change] of [["SQL", withSql], ["typed state", withoutKeys]] as const) {
     test(`has no tabs for keys with ${name}`, async (browser) => {
       const cluster = new MockCluster();

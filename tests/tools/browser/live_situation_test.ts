@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
+import { formatDuration } from "../../../src/tools/browser/live/quantities.ts";
 import { rateText } from "../../../src/tools/browser/live/sampler.ts";
 import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
 import { extractCommands, situationOf } from "../../../src/tools/browser/live/situation.ts";
@@ -49,9 +50,13 @@ describe("the status headline", () => {
       "Degraded: there is an alarm",
       (cluster) => cluster.extra = { alarms: ["an alarm"] },
     ],
-    "reports that no cluster exists yet": [
-      "No cluster yet",
+    "does not claim that no cluster exists if no node has responded": [
+      "No node responds",
       (cluster) => cluster.extra = { members: [] },
+    ],
+    "reports that the page's node has stopped": [
+      "This node has stopped",
+      (cluster) => cluster.extra = { members: [], nodeState: "stopped" },
     ],
   };
   for (const [title, [headline, setUp]] of Object.entries(cases)) {
@@ -62,6 +67,11 @@ describe("the status headline", () => {
       assert.equal(situationOf(view).headline, headline);
     });
   }
+
+  it("reports that no cluster exists yet if a node responds without members", () => {
+    const view = { ...new MockCluster().view(), members: [] };
+    assert.equal(situationOf(view).headline, "No cluster yet");
+  });
 
   it("shows the start commands of the nodes that a new cluster is waiting for", () => {
     const cluster = new MockCluster();
@@ -94,7 +104,7 @@ describe("the status headline", () => {
     it(`suggests commands that can be typed at the demo prompt for ${fault}`, () => {
       const cluster = new MockCluster();
       setUp(cluster);
-      cluster.extra = { servedBy: null };
+      cluster.extra = { servedBy: null, command: "raft demo" };
       const view = cluster.view();
       const { problems } = situationOf(view);
       const commands = problems.flatMap(({ remedies }) => remedies.map(({ command }) => command));
@@ -133,6 +143,18 @@ describe("the status headline", () => {
   it("uses the singular for a rate that rounds to one entry", () => {
     const rates = [0, 0.96, 2, null].map(rateText);
     assert.deepEqual(rates, ["0 entries/s", "1 entry/s", "2 entries/s", "– entries/s"]);
+  });
+
+  it("formats a duration in two units", () => {
+    const durationsMs = [999, 59_000, 119_000, 3_600_000, 25 * 3_600_000, 71 * 3_600_000 + 60_000];
+    assert.deepEqual(durationsMs.map(formatDuration), [
+      "0 s",
+      "59 s",
+      "1 min 59 s",
+      "1 h",
+      "1 day 1 h",
+      "2 days 23 h",
+    ]);
   });
 
   it("extracts command lines from node messages", () => {

@@ -64,6 +64,16 @@ export interface LiveKey {
   readonly keptFrom: Index | null;
 }
 
+/** A client that holds a lock or waits for it. */
+export interface LiveLockClient {
+  readonly name: string;
+  /** The fencing token. */
+  readonly token: Index;
+  /** When the client requested the lock, by its own clock. Null if unknown. */
+  readonly sinceMs: number | null;
+  readonly isHolder: boolean;
+}
+
 /** A held lock, or an election that has a leader. */
 export interface LiveLock {
   /** Its id is the prefix of the keys of the holder and the waiters. */
@@ -75,6 +85,8 @@ export interface LiveLock {
   /** A semaphore can have several holders. The fields above then describe the first. */
   readonly holders: number;
   readonly waiters: number;
+  /** The holders, and then the waiters in order. The end of a long queue is omitted. */
+  readonly queue: readonly LiveLockClient[];
 }
 
 /** The last run of a job of `raft once`. */

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Address, Index, NodeId } from "../../../base/types.ts";
+import type { Address, Index, NodeId, Term } from "../../../base/types.ts";
 import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import type { BackupStatus, NodeStatus } from "./node_status.ts";
@@ -85,6 +85,8 @@ export interface LiveEvent {
   readonly nodes: readonly NodeId[];
   readonly name: string;
   readonly message: string;
+  /** Present if the event is the election of this term's leader. */
+  readonly electedTerm?: Term;
   /** The part of `message` that only a viewer of data may read. */
   readonly errorText?: string;
 }
@@ -92,10 +94,12 @@ export interface LiveEvent {
 export interface LiveChange {
   readonly revision: Index;
   readonly operation: "put" | "delete" | "expire";
-  /** The key as text, truncated if it is long. */
+  /** The key with the escapes of the key browser, truncated if it is long. */
   readonly key: string;
   readonly value: string | null;
 }
+
+export type PageCommand = "raft demo" | "raft dev";
 
 export interface LiveView {
   /** The view's sequence number. If it is unchanged, nothing is new. */
@@ -103,8 +107,12 @@ export interface LiveView {
   /** When the view was created, in milliseconds since the Unix epoch. */
   readonly atMs: number;
   readonly clusterName: string | null;
-  /** The node that serves the page. Null if `raft demo` serves it. */
+  /** The node that serves the page. Null if a command serves it, or the node is not running. */
   readonly servedBy: NodeId | null;
+  /** The command that serves the page and has printed its link. Omitted if a node serves it. */
+  readonly command?: PageCommand;
+  /** Present if the node that serves the page is not running. The view then has no members. */
+  readonly nodeState?: "starting" | "stopped";
   /** The value of RAFT_ENDPOINTS for the commands that the page shows. */
   readonly endpoints: readonly Address[];
   readonly members: readonly LiveMember[];

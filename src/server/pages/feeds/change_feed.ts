@@ -8,11 +8,11 @@
  */
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { Proposer } from "../../../client/proposer.ts";
-import { toBase64 } from "../../../base/runtime/base64.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveChange } from "../../../core/wire/messages/live_view.ts";
+import { keyLabel, valueLabel } from "../keys/key_names.ts";
 
 /** The maximum number of changes shown on the page. */
 const CHANGES_MAX = 20;
@@ -116,20 +116,7 @@ function toLiveChange({ op, key, value, revision }: KvChange): LiveChange {
   return {
     revision,
     operation: op,
-    key: previewText(key),
-    value: op === "put" ? previewText(value) : null,
+    key: keyLabel(key, SHOWN_BYTES),
+    value: op === "put" ? valueLabel(value, SHOWN_BYTES) : null,
   };
-}
-
-/** Formats bytes as UTF-8, or as base64 if they are not valid UTF-8. */
-function previewText(bytes: Uint8Array): string {
-  const isCut = bytes.length > SHOWN_BYTES;
-  const shown = isCut ? bytes.subarray(0, SHOWN_BYTES) : bytes;
-  const end = isCut ? "…" : "";
-  try {
-    // Stream mode accepts a multi-byte character that the truncation has split.
-    return new TextDecoder("utf-8", { fatal: true }).decode(shown, { stream: isCut }) + end;
-  } catch {
-    return `base64:${toBase64(shown)}${end}`;
-  }
 }

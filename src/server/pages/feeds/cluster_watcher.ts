@@ -22,6 +22,7 @@ import {
   type LiveMember,
   liveStatusOf,
   type LiveView,
+  type PageCommand,
 } from "../../../core/wire/messages/live_view.ts";
 import {
   isFromWitness,
@@ -61,6 +62,7 @@ export interface ClusterWatcherOptions {
   readonly clock: Clock;
   /** The node that serves the page, or null if a separate process serves it. */
   readonly servedBy: NodeId | null;
+  readonly command?: PageCommand | undefined;
 }
 
 interface PolledMember {
@@ -279,7 +281,7 @@ export class ClusterWatcher {
   }
 
   #buildView(nowMs: number): LiveView {
-    const { clock, servedBy } = this.#options;
+    const { clock, servedBy, command } = this.#options;
     const newest = this.#newestStatus;
     const members = newest?.members ?? [];
     const responding = [...this.#targets].flatMap(([address, { status }]) =>
@@ -300,6 +302,7 @@ export class ClusterWatcher {
       atMs: clock.wallMs(),
       clusterName: newest?.cluster?.name ?? null,
       servedBy,
+      ...(command && { command }),
       endpoints: members.length === 0 ? this.#seeds : members.map(({ address }) => address),
       members: members.map((member) => ({
         ...this.#buildMember(member, nowMs),

@@ -59,12 +59,14 @@ export class EventFeed {
 
 function toLiveEvent({ timeMs, event, message, fields }: ClusterEvent): LiveEvent {
   const nodes = NODE_FIELDS.map((name) => fields[name]).filter((id) => typeof id === "number");
+  const isElection = event === "leader" && fields["follower"] === undefined;
   return {
     key: `${timeMs} ${message}`,
     atMs: timeMs,
     nodes: [...new Set(nodes)],
     name: event,
     message,
+    ...(isElection && { electedTerm: Number(fields["term"]) }),
     ...(hasErrorText(event, fields) && { errorText: String(fields["reason"]) }),
   };
 }

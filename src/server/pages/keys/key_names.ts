@@ -22,8 +22,11 @@ const REMEMBERED_BYTES_MAX = 8 * 1024 * 1024;
 const TRAIL_LEVELS_MAX = 8;
 const SLASH = 0x2f;
 
-/** Backslashes, invisible characters, and spaces at either end of a level. */
-const ESCAPED_IN_KEYS = /[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gu;
+/**
+ * Backslashes, invisible characters, and spaces at either end of a level. The group matches a whole
+ * emoji, whose invisible characters select its picture and are therefore not escaped.
+ */
+const ESCAPED_IN_KEYS = /(\p{RGI_Emoji})|[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gv;
 
 /** Invalid bytes, and characters that are not text or that reorder it. Line breaks are kept. */
 const ESCAPED_IN_VALUES = /(?![\n\t])[\p{Cc}\p{Cs}\p{Bidi_Control}]/gu;
@@ -37,7 +40,16 @@ function hexEscape(character: string): string {
 
 /** Formats a key as printable text with `\xNN` escapes, which `parseKeyText` reverses. */
 export function keyText(key: Uint8Array): string {
-  return escapeBytes(key).replace(ESCAPED_IN_KEYS, (one) => one === "\\" ? "\\\\" : hexEscape(one));
+  return escapeBytes(key).replace(
+    ESCAPED_IN_KEYS,
+    (match: string, emoji?: string) => emoji ?? (match === "\\" ? "\\\\" : hexEscape(match)),
+  );
+}
+
+/** Formats at most `bytesMax` bytes of a key, followed by an ellipsis if the key is longer. */
+export function keyLabel(key: Uint8Array, bytesMax = SPELLED_BYTES_MAX): string {
+  const head = truncateUtf8(key, bytesMax);
+  return keyText(head) + (head.length < key.length ? "…" : "");
 }
 
 /** The inverse of `keyText`. */
@@ -73,6 +85,12 @@ export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
   };
 }
 
+/** Formats at most `bytesMax` bytes of a value, followed by an ellipsis if the value is longer. */
+export function valueLabel(value: Uint8Array, bytesMax: number): string {
+  const { text, isTruncated } = shownValue(value, bytesMax);
+  return isTruncated ? `${text}…` : text;
+}
+
 export class KeyNames {
   /** Least recently listed first. An id grants no access, because each request is authorized. */
   readonly #keysByDigest = new Map<string, Uint8Array>();
@@ -80,10 +98,9 @@ export class KeyNames {
 
   /** `shown` is the part of the key that the label displays. */
   linkTo(key: Uint8Array, shown: Uint8Array = key): KeyLink {
-    const head = truncateUtf8(shown, SPELLED_BYTES_MAX);
     return {
       id: key.length > SPELLED_BYTES_MAX ? this.#cacheKeyByDigest(key) : keyText(key),
-      label: keyText(head) + (head.length < shown.length ? "…" : ""),
+      label: keyLabel(shown),
     };
   }
 

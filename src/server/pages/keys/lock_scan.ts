@@ -25,10 +25,15 @@ import {
 import { joinBytes } from "../../../base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
-import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
-import type { LiveJob, LiveLock, LiveLocks } from "../../../core/wire/messages/live_keys.ts";
+import type { KvEntry, KvItem } from "../../../core/wire/messages/kv_messages.ts";
+import type {
+  LiveJob,
+  LiveLock,
+  LiveLockClient,
+  LiveLocks,
+} from "../../../core/wire/messages/live_keys.ts";
 import { hasAnyPrefix } from "./key_access.ts";
-import { keyText, lastSegmentStart, shownValue } from "./key_names.ts";
+import { keyText, lastSegmentStart, valueLabel } from "./key_names.ts";
 import { type KeyReader, readLease } from "./key_reads.ts";
 
 export interface LockScanner extends KeyReader {
@@ -39,6 +44,8 @@ export interface LockScanner extends KeyReader {
 
 /** The maximum number of locks, and of jobs, in one response. */
 const FOUND_MAX = 200;
+/** The maximum number of clients listed for one lock. Each costs a read. */
+const CLIENTS_MAX = 10;
 const HOLDER_BYTES = 200;
 
 interface LockQueueSummary {
@@ -126,7 +133,10 @@ async function readLiveLock(
   const queue = entries.toSorted((one, other) => one.createRevision - other.createRevision);
   const holder = queue[0]!;
   const holders = queue.length === 1 ? 1 : await readHolderCount(scanner, queue);
-  const item = await scanner.store.getItem(holder.key, scanner.options);
+  const items = await Promise.all(
+    queue.slice(0, CLIENTS_MAX).map(({ key }) => scanner.store.getItem(key, scanner.options)),
+  );
+  const item = items[0] ?? null;
   const lease = item && await readLease(scanner, holder.leaseId);
   return item && lease && {
     name: scanner.names.linkTo(prefix, prefix.length > 1 ? prefix.subarray(0, -1) : prefix),
@@ -135,6 +145,17 @@ async function readLiveLock(
     expiresInMs: lease.remainingMs,
     holders,
     waiters: queue.length - holders,
+    queue: items.flatMap((item, at) => item === null ? [] : lockClient(item, at < holders)),
+  };
+}
+
+function lockClient({ value, createRevision }: KvItem, isHolder: boolean): LiveLockClient {
+  const sinceMs = Date.parse(parseLockHolder(value)?.since ?? "");
+  return {
+    name: holderText(value),
+    token: createRevision,
+    sinceMs: Number.isNaN(sinceMs) ? null : sinceMs,
+    isHolder,
   };
 }
 
@@ -175,6 +196,5 @@ function holderText(value: Uint8Array): string {
   const shown = typeof holder?.pid === "number"
     ? encoder.encode(`process ${holder.pid} on ${holder.host}`)
     : value;
-  const { text, isTruncated } = shownValue(shown, HOLDER_BYTES);
-  return isTruncated ? `${text}…` : text;
+  return valueLabel(shown, HOLDER_BYTES);
 }

@@ -5,10 +5,11 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import type { LiveChange, LiveEvent } from "../../../core/wire/messages/live_view.ts";
 import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
+import { PageContext } from "./page_context.ts";
 import "./event_panels.css";
 
 const LINES_MAX = 10;
@@ -41,7 +42,7 @@ export function Changes(
         : (
           <ol>
             {changes.slice(-LINES_MAX).reverse().map(({ revision, operation, key, value }) => (
-              <li key={revision}>
+              <li key={`${revision} ${key}`}>
                 <small>{revision.toLocaleString("en")}</small>
                 <code title={key}>{key}</code>
                 {operation === "put"
@@ -63,7 +64,7 @@ interface TokenFormProps {
   readonly commands: readonly string[];
   readonly refusal: string;
   readonly takesToken: boolean;
-  /** The token that was last tried, or "". */
+  /** The token to which `refusal` responds, or "". */
   readonly token: string;
   readonly onToken: (token: string) => void;
 }
@@ -71,6 +72,8 @@ interface TokenFormProps {
 export function TokenForm(props: TokenFormProps): JSX.Element {
   const { title, commands, refusal, takesToken, token, onToken } = props;
   const [typed, setTyped] = useState("");
+  const { command } = useContext(PageContext);
+  const source = command ? `the link that ${command} printed` : "the --http-token file";
   return (
     <Panel title={title} class="token">
       <p>
@@ -87,16 +90,17 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
             }}
           >
             <label>
-              <span>Token (from the --http-token file)</span>
+              <span>Token (from {source})</span>
               <input
                 type="password"
+                data-focus="token"
                 autocomplete="current-password"
                 required
                 value={typed}
                 onInput={({ currentTarget }) => setTyped(currentTarget.value)}
               />
             </label>
-            <button type="submit" class="main">Unlock</button>
+            <button type="submit" class="main" data-focus="unlock">Unlock</button>
           </form>
         )
         : <p>{refusal}.</p>}

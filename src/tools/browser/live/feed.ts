@@ -9,13 +9,15 @@ import { followView } from "./follow_view.ts";
 
 export interface Feed<T> {
   readonly newest: T | null;
+  /** The token with which `newest` was requested. */
+  readonly sentToken: string;
   /** True if the last request to the server failed. */
   readonly isUnreachable: boolean;
 }
 
 /** Polls `/live`. `take` converts each response to the value that is rendered. */
 export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> {
-  const [feed, setFeed] = useState<Feed<T>>({ newest: null, isUnreachable: false });
+  const [feed, setFeed] = useState<Feed<T>>({ newest: null, sentToken: "", isUnreachable: false });
   useEffect(() => {
     const end = new AbortController();
     void followView({
@@ -25,9 +27,10 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
       signal: end.signal,
       untilVisible,
       onView: (view) => {
-        if (!end.signal.aborted) setFeed({ newest: take(view), isUnreachable: false });
+        if (end.signal.aborted) return;
+        setFeed({ newest: take(view), sentToken: token, isUnreachable: false });
       },
-      onError: () => setFeed(({ newest }) => ({ newest, isUnreachable: true })),
+      onError: () => setFeed((feed) => ({ ...feed, isUnreachable: true })),
     });
     return () => end.abort();
   }, [token]);

@@ -6,7 +6,7 @@
  */
 import { counted, plural } from "../../../base/counted.ts";
 import type { FindingCode, HealthFinding } from "../../../core/wire/messages/health_verdict.ts";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { formatDuration, formatSize } from "./quantities.ts";
 import { failureLabel, leaderOf } from "./situation.ts";
 
@@ -51,9 +51,23 @@ function faultToleranceFigure(view: LiveView): KeyFigure {
   return {
     title: "Failures tolerated",
     value: String(failuresTolerated ?? UNKNOWN.value),
-    detail: `${working.length} of ${counted(voters.length, "voter")} working`,
+    detail: voters.length === 0
+      ? UNKNOWN.detail
+      : `${working.length} of ${counted(voters.length, "voter")} working`,
     tone: status === "no_quorum" ? "alarm" : isAtRisk ? "warning" : null,
   };
+}
+
+/**
+ * False if the member's state machine may lack old entries. After a restart, it holds only the last
+ * snapshot until a leader has committed an entry of its own term.
+ */
+function hasCurrentState({ status, activity }: LiveMember): boolean {
+  if (status === null || status.appliedIndex === 0) return false;
+  if (status.appliedIndex >= status.lastIndex) return true;
+  const ownTerm = activity?.termRuns.find(({ term }) => term === status.term);
+  return status.leaderId !== 0 && ownTerm !== undefined &&
+    status.appliedIndex >= ownTerm.firstIndex;
 }
 
 function storeSizeFigure(view: LiveView): KeyFigure {
@@ -62,20 +76,23 @@ function storeSizeFigure(view: LiveView): KeyFigure {
     findHealthFinding(view, ["store_full", "keys_full", "store_nearly_full"]),
   );
   // Prefer the leader, because a follower can be far behind.
-  const usages = [leaderOf(view), ...view.members].flatMap((member) =>
-    member?.id === view.witness?.id ? [] : member?.activity?.usage ?? []
+  const servers = [leaderOf(view), ...view.members].flatMap((member) =>
+    member?.activity?.usage && member.id !== view.witness?.id ? member : []
   );
-  const store = usages[0]?.store;
-  if (store === undefined) return { title, tone, ...UNKNOWN };
+  if (servers.length === 0) return { title, tone, ...UNKNOWN };
+  const usage = servers.find(hasCurrentState)?.activity?.usage;
+  if (usage === undefined) {
+    return { title, tone, value: UNKNOWN.value, detail: "No node has applied its log yet" };
+  }
+  const { store, databaseBytes } = usage;
   if (store === null) {
     const runsSql = view.members.some(({ status }) => status?.runsSql);
-    const value = usages[0]!.databaseBytes ? formatSize(usages[0]!.databaseBytes) : "–";
+    const value = databaseBytes ? formatSize(databaseBytes) : "–";
     return { title, tone, value, detail: runsSql ? "SQL database" : "The application's state" };
   }
   const { usedBytes, quotaBytes, keys } = store;
   const value = formatSize(usedBytes);
   const count = `${keys.toLocaleString("en")} ${plural(keys, "key")}`;
-  const { databaseBytes } = usages[0]!;
   if (databaseBytes) {
     return { title, tone, value: formatSize(databaseBytes), detail: `SQL database, ${count}` };
   }
@@ -109,6 +126,8 @@ function lastBackupFigure(view: LiveView): KeyFigure {
   if (backup === undefined) {
     return { title, tone, value: "Not scheduled", detail: "Enable with --backup" };
   }
+  // A restarted node does not remember the backups that it wrote before.
+  if (backup.ageMs === null && view.leaderId === null) return { title, tone, ...UNKNOWN };
   const isLate = findHealthFinding(view, ["backup_late"]) !== undefined;
   return {
     title,

@@ -4,7 +4,7 @@
  * @module
  */
 import { type JSX, render } from "preact";
-import { useMemo } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
 import { SqlView } from "./data/sql_view.tsx";
@@ -12,14 +12,16 @@ import { StateView } from "./data/state_view.tsx";
 import { formatTimeOfDay } from "./event_panels.tsx";
 import { useFeed } from "./feed.ts";
 import { Headline } from "./headline.tsx";
+import { keepFocusIn } from "./keep_focus.ts";
 import { KeyView } from "./keys/key_view.tsx";
 import { LevelView } from "./keys/level_view.tsx";
 import type { KeysProps } from "./keys/loaded.tsx";
 import { LocksView } from "./keys/locks_view.tsx";
 import { Observer, type PageState } from "./observer.ts";
 import { Overview } from "./overview.tsx";
+import { PageContext, useSharedState } from "./page_context.ts";
 import { RaftView } from "./raft_view.tsx";
-import { linkTo, useRoute } from "./route.ts";
+import { linkTo, type Route, useRoute } from "./route.ts";
 import { leaderOf, serverDownSituation, withEndpoints } from "./situation.ts";
 import { useTabStatus } from "./tab.ts";
 import { useToken } from "./token.ts";
@@ -40,7 +42,7 @@ function Page(): JSX.Element {
   const [token, setToken] = useToken();
   const route = useRoute();
   const observer = useMemo(() => new Observer(), []);
-  const { newest, isUnreachable } = useFeed(token, (view) => observer.update(view));
+  const { newest, sentToken, isUnreachable } = useFeed(token, (view) => observer.update(view));
   const headline = isUnreachable
     ? "The server of this page is unreachable"
     : newest?.situation.headline ?? "Connecting to the cluster";
@@ -55,6 +57,13 @@ function Page(): JSX.Element {
     ...hasNoKeys && !runsSql ? [] : ["state"],
   ];
   const views = [...VIEWS].filter(([view]) => !hidden.includes(view));
+  // The tab of another view returns to the user's last position in that view.
+  const lastRoutes = useMemo(() => new Map<string, Route>(), []);
+  lastRoutes.set(route.view, route);
+  const tabLink = (view: string): string =>
+    linkTo(view === current ? { view } : lastRoutes.get(view) ?? { view });
+  const main = useRef<HTMLElement>(null);
+  useLayoutEffect(() => keepFocusIn(main.current!), []);
   return (
     <>
       <header class="top">
@@ -62,7 +71,7 @@ function Page(): JSX.Element {
         <span>{newest?.view.clusterName}</span>
         <nav aria-label="Views">
           {views.map(([view, title]) => (
-            <a key={view} href={linkTo({ view })} aria-current={view === current && "page"}>
+            <a key={view} href={tabLink(view)} aria-current={view === current && "page"}>
               {title}
             </a>
           ))}
@@ -70,7 +79,7 @@ function Page(): JSX.Element {
         <a href="learn">Learn how it works</a>
       </header>
       <Announcement text={headline} />
-      <main class={`view-${current || "overview"}`}>
+      <main class={`view-${current || "overview"}`} ref={main} tabIndex={-1}>
         {newest === null
           ? (
             <Headline
@@ -79,7 +88,12 @@ function Page(): JSX.Element {
               impact="This page retries automatically."
             />
           )
-          : <Cluster pageState={newest} {...{ isUnreachable, route, token, setToken }} />}
+          : (
+            <Cluster
+              pageState={newest}
+              {...{ isUnreachable, route, token, sentToken, setToken }}
+            />
+          )}
       </main>
     </>
   );
@@ -88,24 +102,29 @@ function Page(): JSX.Element {
 interface ClusterProps extends KeysProps {
   readonly pageState: PageState;
   readonly isUnreachable: boolean;
+  /** The token with which `pageState` was requested. */
+  readonly sentToken: string;
 }
 
-function Cluster({ pageState, isUnreachable, ...props }: ClusterProps): JSX.Element {
+function Cluster({ pageState, isUnreachable, sentToken, ...props }: ClusterProps): JSX.Element {
   const { view } = pageState;
   const situation = isUnreachable
     ? serverDownSituation(view, formatTimeOfDay(view.atMs))
     : { ...pageState.situation, impact: `${pageState.situation.impact} ${termText(view)}` };
   const state = { ...pageState, situation };
+  const shared = useSharedState(view, isUnreachable);
   return (
-    <>
+    <PageContext.Provider value={shared}>
       <Headline {...situation} />
-      <div class={isUnreachable ? "content old" : "content"}>{renderRoute(state, props)}</div>
-    </>
+      <div class={isUnreachable ? "content old" : "content"}>
+        {renderRoute(state, props, sentToken)}
+      </div>
+    </PageContext.Provider>
   );
 }
 
-function renderRoute(state: PageState, props: KeysProps): JSX.Element {
-  const { route, token, setToken } = props;
+function renderRoute(state: PageState, props: KeysProps, sentToken: string): JSX.Element {
+  const { route, setToken } = props;
   const toCommand = (command: string) => withEndpoints(command, state.view);
   switch (route.view) {
     case "sql":
@@ -119,17 +138,18 @@ function renderRoute(state: PageState, props: KeysProps): JSX.Element {
     case "locks":
       return <LocksView {...props} />;
     default:
-      return <Overview state={state} token={token} setToken={setToken} />;
+      return <Overview state={state} token={sentToken} setToken={setToken} />;
   }
 }
 
 /** Describes the current term, with the time of the election if the events include it. */
 function termText(view: LiveView): string {
   const leader = leaderOf(view);
-  const elected = view.events?.findLast(({ name }) => name === "leader");
   if (leader === null) return "";
-  const since = elected?.nodes.includes(leader.id) ? ` since ${formatTimeOfDay(elected.atMs)}` : "";
-  return `Term ${leader.status!.term}${since}.`;
+  const { term } = leader.status!;
+  const elected = view.events?.findLast(({ electedTerm }) => electedTerm === term);
+  const since = elected ? ` since ${formatTimeOfDay(elected.atMs)}` : "";
+  return `Term ${term}${since}.`;
 }
 
 render(<Page />, document.body);

@@ -3,12 +3,22 @@
  *
  * @module
  */
+import { counted } from "../../../base/counted.ts";
 
-/** Formats a duration in a single unit, such as "5 min" or "3 days". */
+const TIME_UNITS = [[86_400_000, "day"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]] as const;
+
+/** Formats a duration in its two largest units, such as "5 min" or "2 days 23 h". */
 export function formatDuration(durationMs: number): string {
-  const units = [[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]] as const;
-  const [unitMs, name] = units.find(([unitMs]) => durationMs >= 2 * unitMs) ?? units[3];
-  return `${Math.floor(durationMs / unitMs)} ${name}`;
+  const largest = TIME_UNITS.findIndex(([unitMs]) => durationMs >= unitMs);
+  if (largest === -1) return "0 s";
+  const parts: string[] = [];
+  let restMs = durationMs;
+  for (const [unitMs, name] of TIME_UNITS.slice(largest, largest + 2)) {
+    const count = Math.floor(restMs / unitMs);
+    restMs -= count * unitMs;
+    if (count > 0) parts.push(name === "day" ? counted(count, name) : `${count} ${name}`);
+  }
+  return parts.join(" ");
 }
 
 /** Formats a size, such as "512 B" or "1.5 MiB". */

@@ -72,13 +72,13 @@ export function otherNotes({ notes, health }: LiveView): string[] {
 export function serverDownSituation(view: LiveView, time: string): ClusterSituation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
-  const who = isDemo(view)
-    ? "the demo"
-    : server === undefined
-    ? "the server of this page"
-    : `node ${server.id}`;
-  const remedy = isDemo(view)
-    ? { text: "If the demo has ended, start a new one and open its link", command: "raft demo" }
+  const { command } = view;
+  const who = command ?? (server === undefined ? "the server of this page" : `node ${server.id}`);
+  const remedy = command !== undefined
+    ? {
+      text: `If ${command} has ended, run it again and open the link that it prints`,
+      command: null,
+    }
     : {
       text: "Check the cluster from a terminal",
       command: withEndpoints("raft status", { ...view, endpoints }),
@@ -93,11 +93,6 @@ export function serverDownSituation(view: LiveView, time: string): ClusterSituat
       remedies: [remedy],
     }],
   };
-}
-
-/** A starting node also has no `servedBy`, but unlike `raft demo` it reports no endpoints. */
-function isDemo({ servedBy, endpoints }: LiveView): boolean {
-  return servedBy === null && endpoints.length > 0;
 }
 
 /** True if nodes respond, but none of them has seen a term yet. */
@@ -152,13 +147,20 @@ export function leaderOf({ members }: Pick<LiveView, "members">): LiveMember | n
 function summarizeHealth(view: LiveView): Summary {
   const { health, leaderId, members } = view;
   const has = (code: FindingCode): boolean => health.findings.some((one) => one.code === code);
-  if (members.length === 0) {
-    const impact = "The nodes have not formed a cluster yet.";
-    return { tone: "waiting", headline: "No cluster yet", impact };
+  if (view.nodeState !== undefined) {
+    const headline = view.nodeState === "starting"
+      ? "This node is starting"
+      : "This node has stopped";
+    const impact = "This page shows the cluster while the node runs. Other nodes may be available.";
+    return { tone: "waiting", headline, impact };
   }
   if (health.status === "unknown") {
     const impact = "The server of this page cannot reach any node.";
     return { tone: "alarm", headline: "No node responds", impact };
+  }
+  if (members.length === 0) {
+    const impact = "The nodes have not formed a cluster yet.";
+    return { tone: "waiting", headline: "No cluster yet", impact };
   }
   if (has("witness_leading")) {
     const impact = "The witness updates a server, then transfers leadership to it. Writes are " +
@@ -239,11 +241,16 @@ function problemText({ health: { findings }, witness }: LiveView): string {
     : "the cluster needs attention";
 }
 
+/** `raft dev` starts its node itself, so advice for operators does not apply. */
+const DEV_REMEDY: Remedy = { text: "See the output of raft dev in its terminal", command: null };
+
 function findingToProblem(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
   const named = extractCommands(message).map((command) => ({ text: "", command }));
-  const remedies = isDemo(view)
+  const remedies = view.command === "raft demo"
     ? demoRemedies(finding)
+    : view.command === "raft dev"
+    ? [DEV_REMEDY]
     : [...named, ...actions.map((action) => actionToRemedy(action, view))];
   // One node can have several findings with the same code, so the key includes the message.
   return { key: `${code} ${nodes.join()} ${message}`, description: capitalize(message), remedies };

@@ -159,7 +159,7 @@ describe("ClusterWatcher", () => {
     const { events, changes } = await world.look(watcher, { isTrusted: true });
     assert.deepEqual(changes!.map(({ operation, key, value }) => [operation, key, value]), [
       ["put", "color", "blue"],
-      ["put", "base64:/w==", `${"x".repeat(120)}…`],
+      ["put", "\\xff", `${"x".repeat(120)}…`],
       ["delete", "color", null],
     ]);
     const leads = events!.filter(({ name }) => name === "leader");

@@ -36,6 +36,15 @@ describe("the names of keys", () => {
     ]);
   });
 
+  it("keep an emoji intact, but escape its invisible characters elsewhere", () => {
+    const names = ["❤️👩‍💻", "a\ufe0f", "❤️\u200d"];
+    assert.deepEqual(names.map((name) => keyText(bytesOf(name))), [
+      "❤️👩‍💻",
+      "a\\xef\\xb8\\x8f",
+      "❤️\\xe2\\x80\\x8d",
+    ]);
+  });
+
   it("reject a malformed escape, and a long name that is no longer remembered", () => {
     assert.throws(() => parseKeyText("a\\x4"), InvalidRequestError);
     const names = new KeyNames();

@@ -244,7 +244,8 @@ export class MockCluster {
 
   #addEvent(name: string, nodes: readonly number[], message: string, agoMs = 0): void {
     const key = String(this.#events.length);
-    this.#events.push({ key, atMs: Date.now() - agoMs, nodes, name, message });
+    const election = name === "leader" && { electedTerm: this.#term };
+    this.#events.push({ key, atMs: Date.now() - agoMs, nodes, name, message, ...election });
   }
 }
 

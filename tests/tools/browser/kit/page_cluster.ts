@@ -17,55 +17,52 @@ import { findFreePorts } from "../../../e2e/kit/free_ports.ts";
 
 export const TOKEN = "a-token-of-many-characters";
 
+interface ClusterSetup {
+  readonly machine: () => StateMachine;
+  readonly root: string;
+  readonly peers: readonly { readonly id: number; readonly address: string }[];
+  readonly hasBackups: boolean;
+}
+
 export class PageCluster {
   readonly nodes: Raft[] = [];
   /** The third node's token may not read data. */
   readonly origins: string[] = [];
+  readonly #monitors: RaftMonitor[] = [];
+  readonly #credentials: (Awaited<ReturnType<TestAuthority["issue"]>> | undefined)[] = [];
   readonly #cleanups: (() => unknown)[] = [];
+  readonly #setup: ClusterSetup;
   #authority: TestAuthority | undefined;
+
+  private constructor(setup: ClusterSetup) {
+    this.#setup = setup;
+  }
 
   static async start(
     machine: () => StateMachine,
     { usesTls = false, hasBackups = false } = {},
   ): Promise<PageCluster> {
-    const cluster = new PageCluster();
     const root = mkdtempSync(join(tmpdir(), "raft-page-"));
     mkdirSync(join(root, "backups"));
-    cluster.#cleanups.push(() => rmSync(root, { recursive: true }));
-    if (usesTls) cluster.#authority = await TestAuthority.create();
     const peers = (await findFreePorts(3)).map((port, at) => ({
       id: at + 1,
       address: `127.0.0.1:${port}`,
     }));
-    await Promise.all(peers.map(async ({ id, address }, at) => {
-      const tls = await cluster.#authority?.issue({
+    const cluster = new PageCluster({ machine, root, peers, hasBackups });
+    cluster.#cleanups.push(() => rmSync(root, { recursive: true }));
+    if (usesTls) cluster.#authority = await TestAuthority.create();
+    const pagePorts = await findFreePorts(3);
+    await Promise.all(peers.map(async ({ id }, at) => {
+      cluster.#credentials[at] = await cluster.#authority?.issue({
         name: `node-${id}`,
         organization: "shop",
         isForServers: true,
       });
-      const monitor = await RaftMonitor.open({
-        listen: "127.0.0.1:0",
-        token: TOKEN,
-        tls,
-        ...(id < 3 && { data: true }),
-      });
-      const raft = cluster.nodes[at] = await Raft.start({
-        nodeId: id,
-        clusterName: "shop",
-        dataPath: join(root, `${id}`),
-        listen: address,
-        formation: { kind: "peers", peers },
-        stateMachine: machine(),
-        // The nodes share one event loop, and a stall must not start an election.
-        electionTimeoutMs: 2_000,
-        heartbeatMs: 100,
-        ...(hasBackups && { backup: { destination: join(root, "backups") } }),
-        monitor,
-        tls,
-      });
-      cluster.origins[at] = `${usesTls ? "https" : "http"}://${monitor.address}`;
-      cluster.#cleanups.push(() => monitor.close(), () => raft.stop({ handOver: false }));
-      await raft.ready("leader");
+      cluster.origins[at] = `${usesTls ? "https" : "http"}://127.0.0.1:${pagePorts[at]}`;
+      await cluster.startPage(at);
+      await cluster.startNode(at);
+      cluster.#cleanups.push(() => cluster.stop(at));
+      await cluster.nodes[at]!.ready("leader");
     }));
     const isComplete = (node: Raft): boolean => {
       const { members, joint, format, appliedIndex } = node.status();
@@ -79,6 +76,41 @@ export class PageCluster {
     // The first node then forwards its calls.
     await cluster.nodes[0]!.client.transferLeadership({ target: 2 });
     return cluster;
+  }
+
+  /** Serves the page of the node at position `at`. As in `raft start`, this precedes the node. */
+  async startPage(at: number): Promise<void> {
+    this.#monitors[at] = await RaftMonitor.open({
+      listen: new URL(this.origins[at]!).host,
+      token: TOKEN,
+      tls: this.#credentials[at],
+      ...(at < 2 && { data: true }),
+    });
+  }
+
+  async startNode(at: number): Promise<void> {
+    const { machine, root, peers, hasBackups } = this.#setup;
+    const { id, address } = peers[at]!;
+    this.nodes[at] = await Raft.start({
+      nodeId: id,
+      clusterName: "shop",
+      dataPath: join(root, `${id}`),
+      listen: address,
+      formation: { kind: "peers", peers },
+      stateMachine: machine(),
+      // The nodes share one event loop, and a stall must not start an election.
+      electionTimeoutMs: 2_000,
+      heartbeatMs: 100,
+      ...(hasBackups && { backup: { destination: join(root, "backups") } }),
+      monitor: this.#monitors[at],
+      tls: this.#credentials[at],
+    });
+  }
+
+  /** Stops a node and its page. */
+  async stop(at: number): Promise<void> {
+    await this.nodes[at]!.stop({ handOver: false });
+    await this.#monitors[at]!.close();
   }
 
   /** Returns the origin of a proxy that presents a certificate, which a headless browser cannot choose. */

@@ -5,12 +5,13 @@
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo } from "preact/hooks";
 import type { LiveCell, LiveRows } from "../../../../core/wire/messages/live_data.ts";
 import { Panel } from "../../parts/panel.tsx";
 import { Failure, type KeysProps, LoadStatus, useDocument } from "../keys/loaded.tsx";
 import { Name } from "../keys/navigation.tsx";
 import { formatSize } from "../quantities.ts";
+import { useRemembered } from "../remembered.ts";
 import "./data.css";
 
 export interface DataProps extends KeysProps {
@@ -24,6 +25,8 @@ interface RowsPanelProps {
   /** The HTTP route that returns the rows, as `LiveRows`. */
   readonly path: string;
   readonly sql?: string;
+  /** Present for a query that the user ran. It identifies the run, which Refresh does not repeat. */
+  readonly run?: number;
   readonly emptyText: string;
   readonly children?: ComponentChildren;
 }
@@ -32,21 +35,28 @@ interface RowsPanelProps {
 const PREVIEW = /^.{0,60}/u;
 
 export function RowsPanel(props: RowsPanelProps): JSX.Element {
-  const { title, token, path, sql = "", emptyText, children } = props;
+  const { title, token, path, sql = "", run, emptyText, children } = props;
   // The offset of the first row of each page up to the current one. The server chooses the size of
   // each page, so "Previous page" cannot compute its offset, and takes it from this stack.
-  const [pageStarts, setPageStarts] = useState([0]);
+  const [pageStarts, setPageStarts] = useRemembered(JSON.stringify([path, sql, run]), [0]);
   const skip = pageStarts.at(-1)!;
   const loaded = useDocument<LiveRows>(
     `${path}?${new URLSearchParams({ sql, skip: `${skip}` })}`,
     token,
+    { isRefreshed: run === undefined },
   );
-  // `document` is the server's response. It is null during the request and after a failure.
+  // `document` is the server's response. It is null until it arrives, and after a failure.
   const { document, failure } = loaded;
   // The web page renders several times per second, and a table can have thousands of cells. The
   // grid is therefore built only once for each response (`document`).
   const grid = useMemo(() => document && <Grid title={title} {...document} />, [document]);
   const end = skip + (document?.rows.length ?? 0);
+  const goBack = (): void => setPageStarts(pageStarts.slice(0, -1));
+  // If rows were deleted, this page may be past the end although earlier pages still have rows.
+  const isPastEnd = skip > 0 && loaded.atMs !== null && document?.rows.length === 0;
+  useEffect(() => {
+    if (isPastEnd) goBack();
+  }, [isPastEnd, skip]);
   return (
     <Panel
       title={title}
@@ -54,20 +64,22 @@ export function RowsPanel(props: RowsPanelProps): JSX.Element {
     >
       {failure && <Failure {...failure} />}
       {document?.notes?.map((note) => <p key={note}>{note}</p>)}
-      {document && (end > skip ? grid : <p class="none">{emptyText}</p>)}
+      {end > skip && grid}
+      {document && end === 0 && <p class="none">{emptyText}</p>}
+      {/* Unlike `disabled`, `aria-disabled` lets a button keep the keyboard focus. */}
       {(skip > 0 || document?.more) && (
         <p class="row">
           <button
             type="button"
-            disabled={skip === 0}
-            onClick={() => setPageStarts(pageStarts.slice(0, -1))}
+            aria-disabled={skip === 0}
+            onClick={() => skip > 0 && goBack()}
           >
             Previous page
           </button>
           <button
             type="button"
-            disabled={document?.more === false}
-            onClick={() => document && setPageStarts([...pageStarts, end])}
+            aria-disabled={document?.more === false}
+            onClick={() => document?.more && setPageStarts([...pageStarts, end])}
           >
             Next page
           </button>

@@ -9,9 +9,11 @@ import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { LiveTables } from "../../../../core/wire/messages/live_data.ts";
 import { Command } from "../../parts/command.tsx";
+import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";
-import { Failure, LoadStatus, Unauthorized, useDocument } from "../keys/loaded.tsx";
+import { Failure, LoadStatus, RefreshButton, Unauthorized, useDocument } from "../keys/loaded.tsx";
 import { Name } from "../keys/navigation.tsx";
+import { useRemembered } from "../remembered.ts";
 import { linkTo } from "../route.ts";
 import { type DataProps, RowsPanel } from "./rows_panel.tsx";
 
@@ -24,8 +26,8 @@ export function SqlView(props: DataProps): JSX.Element {
   const { route, token, toCommand } = props;
   const loaded = useDocument<LiveTables>("live/sql/tables", token);
   const { document, failure } = loaded;
-  // If the URL names no table, or one that is not in the list, the first table is shown.
-  const table = document?.tables.find(({ id }) => id === route.table) ?? document?.tables[0];
+  // If the URL names no table, the first one is shown.
+  const table = document?.tables.find(({ id }) => id === route.table || route.table === "");
   const list = useMemo(() => document && <TableList {...document} current={table} />, [
     document,
     table,
@@ -39,6 +41,9 @@ export function SqlView(props: DataProps): JSX.Element {
   return (
     <div class="browser data">
       <Query {...props} />
+      <div class="row tools">
+        <RefreshButton />
+      </div>
       <div class="browser database">
         <Panel
           title="Tables"
@@ -47,6 +52,12 @@ export function SqlView(props: DataProps): JSX.Element {
           {failure ? <Failure {...failure} /> : list}
         </Panel>
         {table && <TableDetails key={table.id} table={table} {...props} />}
+        {document && !table && route.table !== "" && (
+          <Notice kind="note">
+            The table in this link{" "}
+            {document.more ? "is not in the list" : "does not exist"}. Choose one from the list.
+          </Notice>
+        )}
       </div>
       <RowsPanel
         title="Running statements"
@@ -141,12 +152,15 @@ function TableDetails(
 
 /** The query is not part of the URL, so that a link from another site cannot run one. */
 function Query({ token, toCommand }: DataProps): JSX.Element {
-  const [draft, setDraft] = useState("");
+  const [draft, setDraft] = useRemembered("query", "");
   // `runs` is the key of the result panel, so that running the same query again reloads it.
-  const [{ sql, runs }, setQuery] = useState({ sql: "", runs: 0 });
+  const [runs, setRuns] = useRemembered("query runs", 0);
+  // This is not remembered, because a return to this view must not run a query.
+  const [sql, setSql] = useState("");
   const run = (event: Event) => {
     event.preventDefault();
-    setQuery({ sql: draft.trim(), runs: runs + 1 });
+    setSql(draft.trim());
+    setRuns(runs + 1);
   };
   return (
     <>
@@ -166,6 +180,7 @@ function Query({ token, toCommand }: DataProps): JSX.Element {
       {sql !== "" && (
         <RowsPanel
           key={runs}
+          run={runs}
           title="Result"
           token={token}
           path={ROWS}

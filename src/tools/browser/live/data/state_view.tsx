@@ -12,7 +12,7 @@ import type { LiveState } from "../../../../core/wire/messages/live_data.ts";
 import { Command } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { Value } from "../keys/key_view.tsx";
-import { Failure, LoadStatus, Unauthorized, useDocument } from "../keys/loaded.tsx";
+import { Failure, LoadStatus, RefreshButton, Unauthorized, useDocument } from "../keys/loaded.tsx";
 import { type DataProps, RowsPanel } from "./rows_panel.tsx";
 
 export function StateView(props: DataProps): JSX.Element {
@@ -27,6 +27,9 @@ export function StateView(props: DataProps): JSX.Element {
   }
   return (
     <div class="browser data">
+      <div class="row tools">
+        <RefreshButton />
+      </div>
       <RowsPanel
         title="Timers and effects"
         token={token}

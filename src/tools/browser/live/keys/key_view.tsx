@@ -86,32 +86,34 @@ function History(
   const older = linkTo({ ...route, before: String(history.at(-1)?.revision) });
   return (
     <Panel title="History" class="history">
-      {history.length === 0 ? <p class="none">No change is recorded.</p> : (
-        <table class="list">
-          <thead>
-            <tr>
-              <th scope="col">Revision</th>
-              <th scope="col">Value</th>
-            </tr>
-          </thead>
-          <tbody>
-            {history.map(({ revision, operation, value }) => (
-              <tr key={revision}>
-                <th scope="row">{revision}</th>
-                <td>
-                  {operation === "put" ? <Value {...value!} /> : <i>{REMOVALS[operation]}</i>}
-                </td>
+      {history.length === 0
+        ? <p class="none">No {route.before !== "" && "older "}change is recorded.</p>
+        : (
+          <table class="list">
+            <thead>
+              <tr>
+                <th scope="col">Revision</th>
+                <th scope="col">Value</th>
               </tr>
-            ))}
-          </tbody>
-        </table>
-      )}
+            </thead>
+            <tbody>
+              {history.map(({ revision, operation, value }) => (
+                <tr key={revision}>
+                  <th scope="row">{revision}</th>
+                  <td>
+                    {operation === "put" ? <Value {...value!} /> : <i>{REMOVALS[operation]}</i>}
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        )}
       {!more && keptFrom !== null && (
         <p class="none">The store no longer has the changes before revision {keptFrom}.</p>
       )}
       <p class="row pages">
         {route.before !== "" && <a href={linkTo({ ...route, before: "" })}>Newest</a>}
-        {more && <a href={older}>Older</a>}
+        {more && <a href={older} data-focus="next">Older</a>}
       </p>
     </Panel>
   );

@@ -5,10 +5,11 @@
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useContext, useEffect, useMemo, useState } from "preact/hooks";
 import type { KeysFailure } from "../../../../core/wire/messages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { formatTimeOfDay, TokenForm } from "../event_panels.tsx";
+import { PageContext } from "../page_context.ts";
 import { linkTo, type Route } from "../route.ts";
 import { Name, PrefixForm } from "./navigation.tsx";
 import { fetchFromNode } from "../fetch_from_node.ts";
@@ -28,18 +29,22 @@ interface DocumentLoaderProps<Document> extends KeysProps {
 }
 
 interface Result<Document> {
-  /** Identifies the request, so that the result of an earlier one is never shown. */
+  /** Identifies the address and the token, so that the data of other ones is never shown. */
+  readonly source: string;
+  /** Identifies one request to `source`. */
   readonly request: string;
+  /** The value of `SharedState.recoveries` at the start of the request. */
+  readonly recoveries: number;
   readonly atMs: number;
   readonly document: Document | KeysFailure;
 }
 
 interface Loaded<Document> {
-  /** The first three fields are null while the request is running. */
+  /** Null while the request is running. */
   readonly atMs: number | null;
+  /** During a refresh, this is still the previous document. */
   readonly document: Document | null;
   readonly failure: KeysFailure | null;
-  readonly refresh: () => void;
   readonly cancel: () => void;
 }
 
@@ -48,29 +53,39 @@ const TIMEOUT_MS = 65_000;
 
 const CANCELLED: KeysFailure = { code: "cancelled", message: "The request was cancelled" };
 
+/**
+ * Fetches a document. It is fetched again if the user refreshes the view, unless `isRefreshed` is
+ * false. If the cluster was unavailable, it is also fetched again after the cluster has recovered.
+ */
 export function useDocument<Document extends object>(
   address: string,
   token: string,
+  { isRefreshed = true }: { readonly isRefreshed?: boolean } = {},
 ): Loaded<Document> {
-  const [attempt, setAttempt] = useState(0);
-  const request = JSON.stringify([address, token, attempt]);
+  const { refreshes, recoveries } = useContext(PageContext);
+  const [retries, setRetries] = useState(0);
+  const source = JSON.stringify([address, token]);
+  const request = JSON.stringify([source, retries, isRefreshed && refreshes]);
   const [last, setLast] = useState<Result<Document> | null>(null);
   const end = useMemo(() => new AbortController(), [request]);
   const finish = (document: Document | KeysFailure) => {
-    if (!end.signal.aborted) setLast({ request, atMs: Date.now(), document });
+    if (!end.signal.aborted) setLast({ source, request, recoveries, atMs: Date.now(), document });
     end.abort();
   };
   useEffect(() => {
     void fetchDocument<Document>(address, token, end.signal).then(finish);
     return () => end.abort();
   }, [request]);
-  const { atMs = null, document = null } = last?.request === request ? last : {};
+  const current = last?.request === request ? last : null;
+  const failure = current && "code" in current.document ? current.document : null;
+  const isOutdated = failure?.code === "unavailable" && current?.recoveries !== recoveries;
+  useEffect(() => {
+    if (isOutdated) setRetries(retries + 1);
+  }, [isOutdated, request]);
   return {
-    atMs,
-    ...(document && "code" in document
-      ? { document: null, failure: document }
-      : { document, failure: null }),
-    refresh: () => setAttempt(attempt + 1),
+    atMs: current?.atMs ?? null,
+    document: last?.source === source && !("code" in last.document) ? last.document : null,
+    failure,
     cancel: () => finish(CANCELLED),
   };
 }
@@ -89,30 +104,36 @@ export function DocumentLoader<Document extends object>(
   }
   return (
     <div class="browser">
-      <LoadStatus {...loaded}>
-        <PrefixForm key={route.prefix} route={route} />
-      </LoadStatus>
+      <div class="row tools">
+        <PrefixForm route={route} />
+        <LoadStatus {...loaded} />
+        <RefreshButton />
+      </div>
       {failure ? <Failure {...failure} view={route.view} /> : content}
     </div>
   );
 }
 
-export function LoadStatus(
-  { atMs, failure, refresh, cancel, children }: Loaded<object> & {
-    readonly children?: JSX.Element;
-  },
-): JSX.Element {
+/** Shows when a document was read, or a button that cancels its request. */
+export function LoadStatus({ atMs, failure, cancel }: Loaded<object>): JSX.Element {
   const isLoading = atMs === null;
   return (
-    <div class="row tools">
-      {children}
+    <div class="row load-status">
       <span role="status">
         {isLoading ? "Loading…" : !failure && `Read at ${formatTimeOfDay(atMs)}`}
       </span>
-      <button type="button" onClick={isLoading ? cancel : refresh}>
-        {isLoading ? "Cancel" : "Refresh"}
-      </button>
+      {isLoading && <button type="button" onClick={cancel}>Cancel</button>}
     </div>
+  );
+}
+
+/** Reads all panels of the view again. A double click counts as one click. */
+export function RefreshButton(): JSX.Element {
+  const { refresh } = useContext(PageContext);
+  return (
+    <button type="button" class="refresh" onClick={({ detail }) => detail <= 1 && refresh()}>
+      Refresh
+    </button>
   );
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
-import type { LiveLocks } from "../../../../core/wire/messages/live_keys.ts";
+import type { LiveLock, LiveLocks } from "../../../../core/wire/messages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { formatTimeOfDay } from "../event_panels.tsx";
@@ -15,6 +15,7 @@ import { Name } from "./navigation.tsx";
 
 export function LocksView(props: KeysProps): JSX.Element {
   const { prefix } = props.route;
+  const scope = prefix === "" ? "" : " with this prefix";
   const render = ({ locks, jobs, scannedKeys, isComplete }: LiveLocks) => (
     <>
       {!isComplete && (
@@ -25,24 +26,31 @@ export function LocksView(props: KeysProps): JSX.Element {
       )}
       <div class="halves">
         <Panel title="Locks and elections">
-          <Table columns={["Name", "Holder", "Waiting"]} emptyText="No lock is held.">
-            {locks.map(({ name, holder, token, expiresInMs, holders, waiters }) => (
-              <tr key={name.id}>
+          <Table
+            columns={["Name", "Holder and waiters", "Waiting"]}
+            emptyText={`No lock is held${scope}.`}
+          >
+            {locks.map((lock) => (
+              <tr key={lock.name.id}>
                 <th scope="row">
-                  <Name text={name.label} href={linkTo({ view: "keys", prefix: name.id })} />
+                  <Name
+                    text={lock.name.label}
+                    href={linkTo({ view: "keys", prefix: lock.name.id })}
+                  />
                 </th>
                 <td>
-                  <Name text={holder} />
-                  {holders > 1 && ` and ${holders - 1} more`}
-                  <small>token {token}, lease expires in {formatDuration(expiresInMs)}</small>
+                  <Queue {...lock} />
                 </td>
-                <td>{waiters}</td>
+                <td>{lock.waiters}</td>
               </tr>
             ))}
           </Table>
         </Panel>
         <Panel title="Jobs of raft once">
-          <Table columns={["Name", "Last run", "State"]} emptyText="No job has a recorded run.">
+          <Table
+            columns={["Name", "Last run", "State"]}
+            emptyText={`No job has a recorded run${scope}.`}
+          >
             {jobs.map(({ name, state, by, startedMs, attempts, failures }) => (
               <tr key={name.id}>
                 <th scope="row">
@@ -65,6 +73,25 @@ export function LocksView(props: KeysProps): JSX.Element {
     </>
   );
   return <DocumentLoader {...props} path="live/locks" fields={{ prefix }} render={render} />;
+}
+
+function Queue({ queue, holders, waiters, expiresInMs }: LiveLock): JSX.Element {
+  const omitted = holders + waiters - queue.length;
+  return (
+    <ol class="queue">
+      {queue.map(({ name, token, sinceMs, isHolder }, at) => (
+        <li key={token}>
+          {isHolder ? <b>Held by</b> : "Waiting:"} <Name text={name} />
+          <small>
+            {sinceMs !== null && `since ${formatTimeOfDay(sinceMs)}, `}
+            token {token}
+            {at === 0 && `, lease expires in ${formatDuration(expiresInMs)}`}
+          </small>
+        </li>
+      ))}
+      {omitted > 0 && <li>and {omitted} more</li>}
+    </ol>
+  );
 }
 
 interface TableProps {

@@ -4,8 +4,10 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext } from "preact/hooks";
 import type { KeyLink } from "../../../../core/wire/messages/live_keys.ts";
+import { PageContext } from "../page_context.ts";
+import { useRemembered } from "../remembered.ts";
 import { linkTo, type Route } from "../route.ts";
 
 /** Shows text from the store. `bdi` stops right-to-left text from reordering its neighbours. */
@@ -28,24 +30,30 @@ export function Breadcrumbs({ trail }: { readonly trail: readonly KeyLink[] }): 
 }
 
 export function PrefixForm({ route }: { readonly route: Route }): JSX.Element {
-  const [prefix, setPrefix] = useState(route.prefix);
+  const { refresh } = useContext(PageContext);
+  const [draft, setDraft] = useRemembered<string | null>(`prefix ${linkTo(route)}`, null);
+  const prefix = draft ?? route.prefix;
   const submit = (event: Event) => {
     event.preventDefault();
-    location.hash = linkTo({ view: route.view, prefix });
+    setDraft(null);
+    const target = linkTo({ view: route.view, prefix });
+    if (target === linkTo(route)) refresh();
+    else location.hash = target;
   };
   return (
     <form class="row" role="search" onSubmit={submit}>
       <input
         type="search"
+        data-focus="prefix"
         aria-label="Starts with"
         placeholder="Starts with"
         autocapitalize="off"
         autocomplete="off"
         spellcheck={false}
         value={prefix}
-        onInput={({ currentTarget }) => setPrefix(currentTarget.value)}
+        onInput={({ currentTarget }) => setDraft(currentTarget.value)}
       />
-      <button type="submit" class="main">Find</button>
+      <button type="submit" class="main" data-focus="find">Find</button>
     </form>
   );
 }

@@ -159,7 +159,9 @@ async function runDemo(
   const tls = secretFile === undefined ? undefined : { secretFile };
   const client = await connectCluster({ runtime, endpoints, tls });
   undo.push(() => client.close());
-  const page = headless ? null : await openDemoPage(runtime, { client, firstNode: endpoints[0]! });
+  const page = headless
+    ? null
+    : await openDemoPage(runtime, { client, firstNode: endpoints[0]!, command: "raft demo" });
   if (page !== null) {
     undo.push(() => page.close());
     pageLines(page, host).forEach(context.show);

@@ -10,6 +10,7 @@ import { toBase64 } from "../../../../base/runtime/base64.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
+import type { PageCommand } from "../../../../core/wire/messages/live_view.ts";
 import type { ConnectedCluster } from "../../cluster_client.ts";
 
 const TOKEN_BYTES = 18;
@@ -17,9 +18,10 @@ const TOKEN_BYTES = 18;
 /** Serves the page on the first node's port plus one, or on any free port if that is in use. */
 export async function openDemoPage(
   runtime: Runtime,
-  { client, firstNode }: {
+  { client, firstNode, command }: {
     readonly client: ConnectedCluster;
     readonly firstNode: Address;
+    readonly command: PageCommand;
   },
 ): Promise<ClusterPages> {
   const { openClusterPages } = await import("../../../../server/pages/cluster_pages.ts");
@@ -27,7 +29,7 @@ export async function openDemoPage(
   const token = toBase64(runtime.random.fill(new Uint8Array(TOKEN_BYTES)))
     .replaceAll("+", "-").replaceAll("/", "_");
   const open = (at: number): Promise<ClusterPages> =>
-    openClusterPages(runtime, { client, listen: `${name}:${at}`, token });
+    openClusterPages(runtime, { client, listen: `${name}:${at}`, token, command });
   return await open(port + 1).catch((error) => {
     if (error instanceof NetworkError) return open(0);
     throw error;
