@@ -142,6 +142,8 @@ describeInBrowser("the SQL view", (test) => {
     await refreshUntil(panel(page, "Periods that a restore can reach"), /^\d{4}-.*Z$/);
     await runScript(cluster, "BEGIN IMMEDIATE");
     await refreshUntil(statements, /holds the write lock/);
+    await statements.scrollIntoViewIfNeeded();
+    await screenshot(page, "sql_scrolled");
     await screenshotThemes(page, "sql");
 
     await page.goto(`${cluster.origins[0]}/#view=sql&table=missing`);

@@ -65,6 +65,8 @@ describe("the key figures", () => {
     }));
     const [, size, , backup] = figuresOf({ ...view, members, backup: { ageMs: null, everyMs: 1 } });
     assert.deepEqual([size!.value, backup!.value], ["Unknown", "Unknown"]);
+    const { backup: _, ...unscheduled } = view;
+    assert.equal(figuresOf(unscheduled)[3]!.value, "Unknown");
   });
 
   it("are unknown if the nodes are too old to report them", () => {
@@ -159,7 +161,7 @@ describeInBrowser("the overview", (test) => {
   test("names the link of raft dev, and not a file or the demo", async (browser) => {
     const cluster = new MockCluster({ members: 1, leader: 1 });
     const locked = { events: null, changes: null, refusal: "No token", takesToken: true };
-    cluster.extra = { servedBy: null, command: "raft dev", ...locked };
+    cluster.extra = { servedBy: null, command: "dev", ...locked };
     let hasEnded = false;
     const answers = (path: string) => hasEnded ? undefined : cluster.respond(path);
     const { page, close } = await open(browser, cluster, { answers });

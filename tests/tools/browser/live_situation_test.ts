@@ -104,7 +104,7 @@ describe("the status headline", () => {
     it(`suggests commands that can be typed at the demo prompt for ${fault}`, () => {
       const cluster = new MockCluster();
       setUp(cluster);
-      cluster.extra = { servedBy: null, command: "raft demo" };
+      cluster.extra = { servedBy: null, command: "demo" };
       const view = cluster.view();
       const { problems } = situationOf(view);
       const commands = problems.flatMap(({ remedies }) => remedies.map(({ command }) => command));

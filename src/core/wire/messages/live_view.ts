@@ -99,7 +99,7 @@ export interface LiveChange {
   readonly value: string | null;
 }
 
-export type PageCommand = "raft demo" | "raft dev";
+export type PageCommand = "demo" | "dev";
 
 export interface LiveView {
   /** The view's sequence number. If it is unchanged, nothing is new. */

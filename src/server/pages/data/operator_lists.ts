@@ -15,6 +15,10 @@ import type { Listing } from "../../../stores/sql/leader/activity.ts";
 import type { WorkPage } from "../../../stores/typed/leader/work_list.ts";
 import { describePause } from "../../../stores/typed/state/effect_pause.ts";
 import { PAGE_ROWS, textCell } from "./cells.ts";
+import { PAGE_ADDRESS } from "./viewer_calls.ts";
+
+/** The page reads its other panels together with this list. It lists such a read only if it is slow. */
+const OWN_READ_MS = 1_000;
 
 /** Sends an operator's request to `follower`, or by default to the leader. */
 export type Operate = <Reply>(call: OperatorCall, follower?: LeaderHint) => Promise<Reply>;
@@ -46,7 +50,8 @@ export async function listStatements(
     status?.runsSql && status.role !== "leader"
   );
   const onFollowers = await Promise.all(followers.map((member) => listReads(operate, member)));
-  const all = [...withNode(onLeader, "leader"), ...onFollowers.flat()];
+  const all = [...withNode(onLeader, "leader"), ...onFollowers.flat()]
+    .filter(({ address, ageMs }) => address !== PAGE_ADDRESS || ageMs >= OWN_READ_MS);
   const holder = onLeader.items.find(({ lock }) => lock === "write");
   return {
     columns: ["Id", "Statement", "State", "Lock", "Age", "Client", "Address", "Node"],

@@ -14,6 +14,9 @@ import type { Caller } from "../../../core/wire/messages/hello.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError, Forwarder } from "../../node/clients/forwarder.ts";
 
+/** The address under which the running statements list the page's requests. */
+export const PAGE_ADDRESS = "web page";
+
 export type CallingNode = Requests & { readonly runtime: Runtime };
 
 interface ViewerCall {
@@ -71,7 +74,7 @@ async function sendOnce(
   const close = (): void => forwarder.close();
   signal.addEventListener("abort", close);
   try {
-    return await forwarder.call(request, caller, { signal, address: "web page" });
+    return await forwarder.call(request, caller, { signal, address: PAGE_ADDRESS });
   } finally {
     signal.removeEventListener("abort", close);
     close();

@@ -73,7 +73,7 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
   const { title, commands, refusal, takesToken, token, onToken } = props;
   const [typed, setTyped] = useState("");
   const { command } = useContext(PageContext);
-  const source = command ? `the link that ${command} printed` : "the --http-token file";
+  const source = command ? `the link that raft ${command} printed` : "the --http-token file";
   return (
     <Panel title={title} class="token">
       <p>

@@ -123,11 +123,13 @@ function lastBackupFigure(view: LiveView): KeyFigure {
   const tone = severityTone(findHealthFinding(view, ["backup_late", "backup_conflict"]));
   const { backup, members } = view;
   if (members.every(({ status }) => status === null)) return { title, tone, ...UNKNOWN };
+  // Without a leader, the responding nodes may not know of the backups that exist.
+  if (view.leaderId === null && typeof backup?.ageMs !== "number") {
+    return { title, tone, ...UNKNOWN };
+  }
   if (backup === undefined) {
     return { title, tone, value: "Not scheduled", detail: "Enable with --backup" };
   }
-  // A restarted node does not remember the backups that it wrote before.
-  if (backup.ageMs === null && view.leaderId === null) return { title, tone, ...UNKNOWN };
   const isLate = findHealthFinding(view, ["backup_late"]) !== undefined;
   return {
     title,

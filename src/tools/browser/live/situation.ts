@@ -72,7 +72,7 @@ export function otherNotes({ notes, health }: LiveView): string[] {
 export function serverDownSituation(view: LiveView, time: string): ClusterSituation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
-  const { command } = view;
+  const command = view.command && `raft ${view.command}`;
   const who = command ?? (server === undefined ? "the server of this page" : `node ${server.id}`);
   const remedy = command !== undefined
     ? {
@@ -247,9 +247,9 @@ const DEV_REMEDY: Remedy = { text: "See the output of raft dev in its terminal",
 function findingToProblem(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
   const named = extractCommands(message).map((command) => ({ text: "", command }));
-  const remedies = view.command === "raft demo"
+  const remedies = view.command === "demo"
     ? demoRemedies(finding)
-    : view.command === "raft dev"
+    : view.command === "dev"
     ? [DEV_REMEDY]
     : [...named, ...actions.map((action) => actionToRemedy(action, view))];
   // One node can have several findings with the same code, so the key includes the message.

@@ -161,7 +161,7 @@ async function runDemo(
   undo.push(() => client.close());
   const page = headless
     ? null
-    : await openDemoPage(runtime, { client, firstNode: endpoints[0]!, command: "raft demo" });
+    : await openDemoPage(runtime, { client, firstNode: endpoints[0]!, command: "demo" });
   if (page !== null) {
     undo.push(() => page.close());
     pageLines(page, host).forEach(context.show);

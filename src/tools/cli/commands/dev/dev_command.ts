@@ -35,7 +35,7 @@ async function openPage(
   // `context.cluster()` would use the endpoints and certificates from the user's flags and
   // environment, which may belong to another cluster. Connect to the local node directly.
   const client = await connectCluster({ runtime, endpoints: [listen] });
-  const page = await openDemoPage(runtime, { client, firstNode: listen, command: "raft dev" });
+  const page = await openDemoPage(runtime, { client, firstNode: listen, command: "dev" });
   [`The data is in ${dataPath}`, ...pageLines(page, host)].forEach(info);
   // Other commands connect to `globals.endpoints`, so they need no hint if that is this node.
   if (globals.endpoints.join() !== listen) {
