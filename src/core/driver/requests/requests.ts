@@ -146,12 +146,12 @@ export interface MembershipRequest {
   /** True with discovery. A reachable member may then take another member's address. */
   readonly isFound?: boolean;
   /** For `rejoin`: the previous data directories with which the member may be registered. */
-  readonly replaces?: readonly InstanceId[];
+  readonly replaces?: readonly InstanceId[] | undefined;
   /**
    * For a join request: the index of the configuration that added this node earlier. If the node is
    * not a member any more, it was removed on purpose and is not added again. Default: 0.
    */
-  readonly joinIndex?: Index;
+  readonly joinIndex?: Index | undefined;
   /** For a join request: the newest data format that the node supports. */
   readonly formatMax?: Format;
   /** For a join request: the kind of the node's state machine. */
@@ -159,11 +159,11 @@ export interface MembershipRequest {
   /** For a join request: the versions that the node's state machine declares. */
   readonly machineVersions?: MachineVersions | undefined;
   /** For `demote`: true if the demotion is temporary, so that the members are listed as drained. */
-  readonly isDrain?: boolean;
+  readonly isDrain?: boolean | undefined;
   /** For `remove`: true if no operator requested the removal, so the node may rejoin. */
-  readonly isAutomatic?: boolean;
+  readonly isAutomatic?: boolean | undefined;
   /** For `rejoin`: true if the data directory belongs to a witness. */
-  readonly isWitness?: boolean;
+  readonly isWitness?: boolean | undefined;
   /**
    * Changes or reads the cluster's revocation list. `changes` must then be empty.
    *

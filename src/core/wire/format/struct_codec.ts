@@ -9,6 +9,11 @@
  *
  * The order of the fields in a table matters: pointer targets are written in that order.
  *
+ * The type of an internal message is derived from its table, with {@linkcode TableValue} or
+ * {@linkcode UnionValue}. A type that the public API refers to, even indirectly, is written by hand,
+ * because the published declarations must not depend on inference. The compiler checks its table
+ * against it.
+ *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
@@ -39,6 +44,29 @@ export type FieldEncoding<Value> = (scope: FieldScope, name: string) => Field<Va
 
 /** A field table: maps each property of `Value` to its encoding. */
 export type FieldTable<Value> = { readonly [Name in keyof Value]-?: FieldEncoding<Value[Name]> };
+
+/** The type that an encoding reads and writes. */
+type EncodedValue<Encoding> = Encoding extends FieldEncoding<infer Value> ? Value : never;
+
+type OptionalNames<Value> = {
+  [Name in keyof Value]: undefined extends Value[Name] ? Name : never;
+}[keyof Value];
+
+/** Makes the properties read-only, and optional if they can be undefined. */
+type Decoded<Value> = Readonly<
+  Omit<Value, OptionalNames<Value>> & Partial<Pick<Value, OptionalNames<Value>>>
+>;
+
+/** The type of the objects that a field table describes. */
+export type TableValue<Table> = Decoded<{ [Name in keyof Table]: EncodedValue<Table[Name]> }>;
+
+/**
+ * The type of the objects that the members of a union describe. `Members` maps each `type` string to
+ * an encoding, and `Common` has the properties that all members share.
+ */
+export type UnionValue<Members, Common> = {
+  [Type in keyof Members]: { readonly type: Type } & Common & Decoded<EncodedValue<Members[Type]>>;
+}[keyof Members];
 
 function allLayoutFields({ fields, unchecked }: BodyLayout): FieldScope {
   return (fields as FieldScope).concat(unchecked);

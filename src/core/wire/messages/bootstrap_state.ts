@@ -5,7 +5,7 @@
  * @module
  */
 import { ProtocolError } from "../../../base/errors.ts";
-import type { ClusterId, Format, InstanceId, Member } from "../../../base/types.ts";
+import type { Member } from "../../../base/types.ts";
 import { storageNewcomerLayout } from "../format/generated/layouts.ts";
 import {
   bool,
@@ -16,31 +16,10 @@ import {
   list,
   optional,
   structCodec,
+  type TableValue,
   text,
   uint16,
 } from "../format/struct_codec.ts";
-
-export interface BootstrapState {
-  /** The instance id that the node will keep after it is initialized. */
-  readonly instanceId: InstanceId;
-  /** The proposed initial members of a new cluster, sorted by id. Empty if there is no proposal. */
-  readonly founders: readonly Member[];
-  /** True if the node has persisted `founders`. It then bootstraps no other cluster. */
-  readonly isWritten: boolean;
-  /** True if the first initial member restores a backup, and the others then join that member. */
-  readonly restores: boolean;
-  /**
-   * The id of a discovered cluster with the same name. If it is set, the node does not bootstrap.
-   */
-  readonly knownClusterId: ClusterId | "";
-  /**
-   * The newest format in which this node can bootstrap a cluster. Default: `SPARE_FORMAT`. It never
-   * changes for an instance id, so all initial members compute the same `firstFormat`.
-   */
-  readonly formatMax?: Format | undefined;
-  /** The lowest `formatMax` among `founders`. The new cluster starts in this format. */
-  readonly firstFormat?: Format | undefined;
-}
 
 export const MEMBERS: FieldEncoding<readonly Member[]> = list<Member>({
   id: integer,
@@ -57,12 +36,26 @@ const checkedMembers = checked(MEMBERS, (founders) => {
   );
 });
 
-export const BOOTSTRAP_STATE = structCodec<BootstrapState>(storageNewcomerLayout, {
+const FIELDS = {
+  /** The instance id that the node will keep after it is initialized. */
   instanceId: id,
+  /** The proposed initial members of a new cluster, sorted by id. Empty if there is no proposal. */
   founders: checkedMembers,
+  /** True if the node has persisted `founders`. It then bootstraps no other cluster. */
   isWritten: bool,
+  /** True if the first initial member restores a backup, and the others then join that member. */
   restores: bool,
+  /** The id of a discovered cluster with the same name, which prevents a bootstrap, or empty. */
   knownClusterId: id,
+  /**
+   * The newest format in which this node can bootstrap a cluster. Default: `SPARE_FORMAT`. It never
+   * changes for an instance id, so all initial members compute the same `firstFormat`.
+   */
   formatMax: optional(uint16, 0),
+  /** The lowest `formatMax` among `founders`. The new cluster starts in this format. */
   firstFormat: optional(uint16, 0),
-});
+};
+
+export type BootstrapState = TableValue<typeof FIELDS>;
+
+export const BOOTSTRAP_STATE = structCodec<BootstrapState>(storageNewcomerLayout, FIELDS);

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the messages between clients and nodes, using the field tables in
- * client_tables.ts.
+ * client_messages.ts.
  *
  * Five message types make up nearly all traffic, and have a hand-written fast path with a fixed
  * layout (see hot_frame.ts). They are decoded with the tables only if the sender used a different
@@ -44,15 +44,17 @@ import {
 import { ID_BYTES } from "../format/id_bytes.ts";
 import { viewFramed } from "../format/struct_view.ts";
 import { buildFramed, roundUpMs } from "../format/struct_writer.ts";
-import type {
-  ClientMessage,
-  ProposeRequest,
-  ProposeResponse,
-  QueryRequest,
-  QueryResponse,
-  WatchResponse,
+import {
+  type ClientMessage,
+  CONSISTENCIES,
+  MESSAGES,
+  type ProposeRequest,
+  type ProposeResponse,
+  type QueryRequest,
+  type QueryResponse,
+  readCorrelationIds,
+  type WatchResponse,
 } from "./client_messages.ts";
-import { CONSISTENCIES, MESSAGES, readCorrelationIds } from "./client_tables.ts";
 import { fillHandshake, readHandshake } from "./hello_codec.ts";
 
 const PROPOSE: UnionMember = { tag: Which.PROPOSE, size: structSize(0, 2) };

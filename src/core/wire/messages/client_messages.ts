@@ -1,29 +1,61 @@
 /**
- * Types of the messages between clients and nodes. Responses can arrive in any order.
- * `correlationId` matches a response to its request within one connection.
+ * The messages between clients and nodes. The tables `REQUESTS` and `RESPONSES` declare their fields
+ * (see struct_codec.ts), and their types are derived from those tables. Only the types that the public
+ * API refers to are written by hand.
+ *
+ * Responses can arrive in any order. `correlationId` matches a response to its request within one
+ * connection.
  *
  * @module
  */
-import type { Words } from "../../../base/advice.ts";
-import type { Lack } from "../../../base/errors.ts";
-import type { CodedReason } from "../../../base/reason_codes.ts";
-import type {
-  Address,
-  Bytes,
-  ClusterId,
-  Index,
-  InstanceId,
-  LogTimeMs,
-  MemberAction,
-  MemberChange,
-  NodeId,
-  Revocation,
-  RevocationChange,
-  SnapshotId,
-  Term,
+import { cliText, type Words } from "../../../base/advice.ts";
+import { assert } from "../../../base/assert.ts";
+import { getUint64 } from "../../../base/bytes.ts";
+import { counted } from "../../../base/counted.ts";
+import { type Lack, ProtocolError } from "../../../base/errors.ts";
+import { MEMBERS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../../base/limits.ts";
+import {
+  type Bytes,
+  type Index,
+  INTEGER_MAX,
+  MEMBER_ACTIONS,
+  type MemberAction,
+  type MemberChange,
+  type NodeId,
+  type RevocationChange,
 } from "../../../base/types.ts";
+import { clientClientMessageLayout } from "../format/generated/layouts.ts";
+import { putInteger } from "../format/hot_frame.ts";
+import { ID_BYTES } from "../format/id_bytes.ts";
+import {
+  bool,
+  checked,
+  choice,
+  converted,
+  data,
+  duration,
+  type FieldEncoding,
+  group,
+  id,
+  ids,
+  integer,
+  list,
+  named,
+  omittable,
+  optional,
+  optionalStruct,
+  struct,
+  text,
+  texts,
+  unionCodec,
+  type UnionEncodings,
+  type UnionValue,
+} from "../format/struct_codec.ts";
 import type { Handshake } from "./hello.ts";
 import type { WireStatus } from "./node_status.ts";
+import { reasonCodeField } from "./reason_fields.ts";
+import { REVOCATION_LIST } from "./revocation_codec.ts";
+import { STATUS } from "./status_tables.ts";
 
 export type { MemberAction, MemberChange };
 
@@ -44,18 +76,6 @@ export interface QueryFreshness {
   readonly consistency: Consistency;
   /** For a stale read, the maximum age of the node's state in milliseconds. 0 means no limit. */
   readonly maxAgeMs: number;
-}
-
-/** The result of an applied command and its position in the log. */
-export interface ProposalOutcome {
-  /** The index of the command's log entry. */
-  readonly index: Index;
-  /** The term of the command's log entry. */
-  readonly term: Term;
-  /** True if the command was already applied. `result` is then the original result. */
-  readonly duplicate: boolean;
-  /** The result that the state machine returned. */
-  readonly result: Uint8Array;
 }
 
 /**
@@ -87,60 +107,6 @@ interface Envelope<Type extends string> {
   readonly correlationId: number;
 }
 
-export interface ProposeRequest extends Envelope<"propose"> {
-  /** The 16-byte deduplication id (see exactly_once/command_id.ts). A retry uses the same id. */
-  readonly commandId: Uint8Array;
-  readonly command: Uint8Array;
-}
-
-export interface QueryRequest extends Envelope<"query">, QueryFreshness {
-  readonly query: Uint8Array;
-}
-
-/** A request for the leader's service. The reply is the `result` of a `QueryResponse`. */
-export interface CallRequest extends Envelope<"call"> {
-  readonly request: Uint8Array;
-  /** The address of the client, if a node forwards the call. */
-  readonly origin?: string | undefined;
-}
-
-export type StatusRequest = Envelope<"status">;
-
-/** Requests the node's status including its recent activity. Requires protocol version 6. */
-export type ActivityRequest = Envelope<"activity">;
-
-/** Starts a watch on the receiving node. Requires protocol version 5. */
-export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
-  /** Specifies to the state machine what to watch and where to start. */
-  readonly watch: Uint8Array;
-}
-
-/**
- * Cancels the watch or the call with this `correlationId`. Responses that are in flight still
- * arrive, and a call always gets its response.
- */
-export type CancelWatchRequest = Envelope<"cancelWatch">;
-
-/** The `correlationId` of a progress notification that applies to all watches of the connection. */
-export const EVERY_WATCH = 0;
-
-/** A notification for a watch. One watch request receives any number of notifications. */
-export interface WatchResponse extends Envelope<"watchAnswer"> {
-  readonly servedBy: NodeId;
-  /** Correlation ids of other watches on this connection to which the notification also applies. */
-  readonly others: readonly number[];
-  /** The notification as encoded by the state machine. */
-  readonly result: Uint8Array;
-}
-
-/** Requests a node's recent events, with long polling. Requires protocol version 5. */
-export interface EventsRequest extends Envelope<"events"> {
-  /** The node returns only events with a greater `number`. */
-  readonly after: number;
-  /** How long the node waits for a new event if it has none to return. */
-  readonly waitMs: number;
-}
-
 export interface WireEvent {
   /** A sequence number that keeps increasing across restarts of the node. */
   readonly number: number;
@@ -158,28 +124,13 @@ export interface EventsResponse extends Envelope<"eventsAnswer"> {
   readonly events: readonly WireEvent[];
 }
 
-/** Reads a part of the receiving node's flight recorder. Requires protocol version 9. */
-export interface ReadBlackBoxRequest extends Envelope<"readBlackBox"> {
-  /** The number of the first range of the recording to return. */
-  readonly fromStretch: number;
-}
-
-/** Flight recorder pages, always for complete ranges. See black_box/pages.ts for the format. */
-export interface BlackBoxResponse extends Envelope<"blackBoxData"> {
-  /** The `fromStretch` value for the next request, or 0 if there is no more data. */
-  readonly nextStretch: number;
-  readonly bytes: Uint8Array;
-}
-
-/** The command was applied, either by this request or by an earlier attempt. */
-export type ProposeResponse = Envelope<"proposeAnswer"> & ProposalOutcome;
-
-export type QueryResponse = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
-
 export type StatusResponse = WireStatus;
 
+/** The `correlationId` of a progress notification that applies to all watches of the connection. */
+export const EVERY_WATCH = 0;
+
 /** The error codes. A position is the value on the wire, so add new codes only at the end. */
-export const ERROR_CODES = [
+const ERROR_CODES = [
   "notLeader",
   "overloaded",
   "noQuorum",
@@ -199,212 +150,349 @@ export const ERROR_CODES = [
 
 export type ErrorCode = typeof ERROR_CODES[number];
 
-export interface ErrorResponse extends Envelope<"errorAnswer">, CodedReason {
-  readonly code: ErrorCode;
-  readonly applied: "no" | "yes" | "unknown";
-  readonly message: string;
-  /** The leader to redirect to, or 0 if it is unknown. */
-  readonly leaderId: NodeId;
-  readonly leaderAddress: Address | "";
-  /** The node's log time. The client needs it to generate a new command id. */
-  readonly logTimeMs: LogTimeMs;
-  /** Human-readable reasons for the rejection, one per line. */
-  readonly why: readonly string[];
-  /** Human-readable steps to fix the problem, one per line. May be empty. */
-  readonly fix: readonly Words[];
-  /** For the code `refused`: true if the client does not have permission for the request. */
-  readonly isDenied?: boolean;
-  /** For the code `refused`: what is missing, such as free space or an upgrade of the nodes. */
-  readonly lacks?: Lack;
+/** The values of the `Consistency` enum, in schema order. */
+export const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
+
+const consistency: FieldEncoding<Consistency> = choice(CONSISTENCIES);
+
+const LACKS = ["nothing", "room", "share", "upgrade"] as const;
+const lacks = optional(choice(LACKS), "nothing") as FieldEncoding<Lack | undefined>;
+
+/** Adds the checks that the schema cannot express. */
+const checkedChanges = converted(
+  list<MemberChange>({
+    action: choice(MEMBER_ACTIONS),
+    id: integer,
+    address: text,
+    instanceId: id,
+  }),
+  (changes) => {
+    const { length } = changes;
+    if (length > MEMBERS_MAX) {
+      throw new ProtocolError(
+        `Cannot make ${length} changes at once: expected at most ${MEMBERS_MAX}`,
+      );
+    }
+    for (const { id, instanceId } of changes) {
+      // Id 0 requests an automatically assigned id, which is possible only with an instance id.
+      if (id >= 1 || instanceId !== "") continue;
+      throw new ProtocolError(`Cannot use the member id ${id}: expected 1 or higher`);
+    }
+    return changes;
+  },
+  (changes) => {
+    const { length } = changes;
+    assert(
+      length <= MEMBERS_MAX,
+      () => `there are ${length} changes, expected at most ${MEMBERS_MAX}`,
+    );
+    return changes;
+  },
+);
+
+const checkedCommandId = checked(data, ({ length }) => {
+  if (length === ID_BYTES) return;
+  throw new ProtocolError(
+    `Cannot use a command id of ${counted(length, "byte")}: expected ${ID_BYTES}`,
+  );
+});
+
+/**
+ * Decodes concatenated 8-byte correlation ids, which schema validation treats as opaque bytes.
+ *
+ * @throws {ProtocolError} If an id is truncated or is not below 2^53.
+ */
+export function readCorrelationIds(bytes: Uint8Array): number[] {
+  const ids: number[] = [];
+  for (let at = 0; at < bytes.length; at += 8) {
+    const id = at + 8 > bytes.length ? NaN : getUint64(bytes, at);
+    if (!(id <= INTEGER_MAX)) {
+      throw new ProtocolError("Cannot read correlation ids: expected 8 bytes each, below 2^53");
+    }
+    ids.push(id);
+  }
+  return ids;
 }
 
-/** Applies one or more membership changes atomically. Only the leader accepts this request. */
-export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
-  /** Empty if and only if `revocationChange` is set. */
-  readonly changes: readonly MemberChange[];
-  /** If true, applies the changes even if the resulting voters have no reachable quorum. */
-  readonly force: boolean;
-  /** For `rejoin`: the member's possible previous instance ids. Empty for other actions. */
-  readonly replaces?: readonly InstanceId[];
-  /** For a joining node: the index of the configuration that added it earlier, or 0. */
-  readonly joinIndex?: Index;
-  /** For `demote`: true if the demotion is temporary, so the members are listed as drained. */
-  readonly isDrain?: boolean;
-  /** For `remove`: true if no operator requested the removal. */
-  readonly isAutomatic?: boolean;
-  /** For `rejoin`: true if the data directory belongs to a witness. */
-  readonly isWitness?: boolean;
-  /** Changes or reads the cluster's revocation list. Requires format 14. */
-  readonly revocationChange?: RevocationChange | undefined;
-}
+const correlationIds = converted<Uint8Array, readonly number[]>(data, readCorrelationIds, (ids) => {
+  const bytes = new Uint8Array(ids.length * 8);
+  for (const [i, id] of ids.entries()) putInteger(bytes, i * 8, id);
+  return bytes;
+});
 
-export interface MembershipResponse extends Envelope<"membershipAnswer"> {
-  /** The log index of the current configuration. */
-  readonly configurationIndex: Index;
-  /** Present only if the leader assigned the node id. */
-  readonly givenId?: NodeId | undefined;
-  /** After a `revocationChange`: the resulting list, unless it is empty. */
-  readonly revocations?: readonly Revocation[] | undefined;
-}
+/**
+ * Lines of advice, stored as two parallel lists: the text for CLI users and the text for library
+ * users. An empty library line means that the CLI line applies to both.
+ */
+const advice = converted(
+  group({ fix: texts, fixInProgram: omittable(texts) }),
+  ({ fix, fixInProgram = [] }): readonly Words[] =>
+    fix.map((command, i) => fixInProgram[i] ? { program: fixInProgram[i], command } : command),
+  (lines) => ({
+    fix: lines.map(cliText),
+    fixInProgram: lines.every((line) => typeof line === "string")
+      ? undefined
+      : lines.map((line) => typeof line === "string" ? "" : line.program),
+  }),
+);
 
-export interface TransferLeadershipRequest extends Envelope<"transferLeadership"> {
-  /** The transfer target. 0 selects the most up-to-date follower. */
-  readonly target: NodeId;
-}
+const snapshotBytes = converted(data, (bytes) => bytes, (bytes) => {
+  assert(
+    bytes.length <= SNAPSHOT_SEND_BYTES_MAX,
+    () => `the chunk is too large: ${bytes.length} bytes`,
+  );
+  return bytes;
+});
 
-/** Identifies the new leader. */
-export interface TransferResponse extends Envelope<"transferAnswer"> {
-  readonly leaderId: NodeId;
-  readonly term: Term;
-}
+/** The fields of {@linkcode QueryFreshness}. */
+const FRESHNESS = { consistency, maxAgeMs: duration };
 
-export type TriggerSnapshotRequest = Envelope<"triggerSnapshot">;
-
-export interface SnapshotResponse extends Envelope<"snapshotAnswer"> {
-  /** The index of the last entry that the snapshot includes. */
-  readonly index: Index;
-}
-
-/** Retires the node that receives it: the node records that durably, responds, and stops. */
-export interface RetireRequest extends Envelope<"retire"> {
-  /** The node rejects the request if it belongs to a different cluster. */
-  readonly clusterId: string;
-}
-
-export interface RetireResponse extends Envelope<"retireAnswer"> {
-  /** Why the backup destination was not marked; empty if it was, or if the node has none. */
-  readonly backupFailure: string;
-}
-
-/** Opens a snapshot of the receiving node's applied state for download on this connection. */
-export interface OpenSnapshotRequest extends Envelope<"openSnapshot"> {
+export const REQUESTS = {
+  propose: struct({
+    /** The 16-byte deduplication id (see exactly_once/command_id.ts). A retry uses the same id. */
+    commandId: checkedCommandId,
+    command: data,
+  }),
+  query: struct({ ...FRESHNESS, query: data }),
+  /** A request for the leader's service. The reply is the `result` of a `queryAnswer`. */
+  call: struct({
+    request: data,
+    /** The address of the client, if a node forwards the call. */
+    origin: optional(text, ""),
+  }),
+  status: group({}),
+  /** Requests the node's status including its recent activity. Requires protocol version 6. */
+  activity: group({}),
+  /** Starts a watch on the receiving node. Requires protocol version 5. */
+  watch: struct({
+    ...FRESHNESS,
+    /** Specifies to the state machine what to watch and where to start. */
+    watch: data,
+  }),
   /**
-   * With `linearizable` or `lease`, the snapshot includes all previously acknowledged writes. With
+   * Cancels the watch or the call with this `correlationId`. Responses that are in flight still
+   * arrive, and a call always gets its response.
+   */
+  cancelWatch: group({}),
+  /** Requests a node's recent events, with long polling. Requires protocol version 5. */
+  events: struct({
+    /** The node returns only events with a greater `number`. */
+    after: integer,
+    /** How long the node waits for a new event if it has none to return. */
+    waitMs: duration,
+  }),
+  /** Reads a part of the receiving node's flight recorder. Requires protocol version 9. */
+  readBlackBox: struct({
+    /** The number of the first range of the recording to return. */
+    fromStretch: integer,
+  }),
+  /** Applies one or more membership changes atomically. Only the leader accepts this request. */
+  changeMembership: struct({
+    /** Empty if and only if `revocationChange` is set. */
+    changes: checkedChanges,
+    /** If true, applies the changes even if the resulting voters have no reachable quorum. */
+    force: bool,
+    /** For `rejoin`: the member's possible previous instance ids. Empty for other actions. */
+    replaces: optional(ids, [], (value) => value.length === 0),
+    /** For a joining node: the index of the configuration that added it earlier, or 0. */
+    joinIndex: optional(integer, 0),
+    /** For `demote`: true if the demotion is temporary, so the members are listed as drained. */
+    isDrain: optional(bool, false),
+    /** For `remove`: true if no operator requested the removal. */
+    isAutomatic: optional(bool, false),
+    /** For `rejoin`: true if the data directory belongs to a witness. */
+    isWitness: optional(bool, false),
+    /** Changes or reads the cluster's revocation list. Requires format 14. */
+    revocationChange: optionalStruct<RevocationChange>({
+      add: REVOCATION_LIST,
+      remove: REVOCATION_LIST,
+    }),
+  }),
+  transferLeadership: struct({
+    /** The transfer target. 0 selects the most up-to-date follower. */
+    target: integer,
+  }),
+  triggerSnapshot: group({}),
+  /** Retires the node that receives it: the node records that durably, responds, and stops. */
+  retire: struct({
+    /** The node rejects the request if it belongs to a different cluster. */
+    clusterId: id,
+  }),
+  /**
+   * Opens a snapshot of the receiving node's applied state for download on this connection. With
+   * `linearizable` or `lease`, the snapshot includes all previously acknowledged writes. With
    * `stale`, it has the node's local state.
    */
-  readonly consistency: Consistency;
-}
-
-export interface OpenSnapshotResponse extends Envelope<"snapshotOpened"> {
-  readonly nodeId: NodeId;
-  readonly snapshotId: SnapshotId;
-  readonly clusterId: ClusterId;
-  /** The index of the last entry that the snapshot includes. */
-  readonly index: Index;
-  readonly term: Term;
-  readonly totalBytes: number;
-}
-
-/** Reads one chunk of the snapshot that is open on this connection. */
-export interface ReadSnapshotRequest extends Envelope<"readSnapshot"> {
-  readonly offset: number;
-}
-
-export interface ReadSnapshotResponse extends Envelope<"snapshotData"> {
-  readonly offset: number;
-  /** `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer at the end of the file. */
-  readonly data: Uint8Array;
-}
-
-/** Opens an existing snapshot and the committed entries after it, for replay in a rehearsal. */
-export interface OpenRecordingRequest extends Envelope<"openRecording"> {
-  /** The oldest state machine version that the client can replay. */
-  readonly version: number;
-}
-
-export interface OpenRecordingResponse extends Envelope<"recordingOpened"> {
-  readonly nodeId: NodeId;
-  /** The size of the snapshot file. 0 if there is none, because the entries start at index 1. */
-  readonly snapshotBytes: number;
-  /** The index of the first entry after the snapshot. */
-  readonly firstIndex: Index;
-  readonly lastIndex: Index;
-  readonly logTimeMs: number;
-}
-
-/** Reads a batch of the log entries that are open on this connection. */
-export interface ReadEntriesRequest extends Envelope<"readEntries"> {
-  readonly index: Index;
-}
-
-/** A batch of complete log records. Only a single record can exceed `APPEND_BYTES_MAX` bytes. */
-export interface ReadEntriesResponse extends Envelope<"entriesData"> {
-  readonly data: Uint8Array;
-}
-
-/** The requests that download data for a backup or a rehearsal. */
-export type BackupRequest =
-  | OpenSnapshotRequest
-  | ReadSnapshotRequest
-  | OpenRecordingRequest
-  | ReadEntriesRequest;
-
-export type BackupResponse =
-  | OpenSnapshotResponse
-  | ReadSnapshotResponse
-  | OpenRecordingResponse
-  | ReadEntriesResponse;
-
-export type AdminRequest =
-  | ChangeMembershipRequest
-  | TransferLeadershipRequest
-  | TriggerSnapshotRequest;
-
-export type AdminResponse = MembershipResponse | TransferResponse | SnapshotResponse;
-
-export type ClientRequest =
-  | ProposeRequest
-  | QueryRequest
-  | CallRequest
-  | WatchRequest
-  | CancelWatchRequest
-  | EventsRequest
-  | ReadBlackBoxRequest
-  | StatusRequest
-  | ActivityRequest
-  | RetireRequest
-  | AdminRequest
-  | BackupRequest;
-
-/** The compiler checks that this table lists every request. */
-export const REQUEST_TYPES: Readonly<Record<ClientRequest["type"], true>> = {
-  propose: true,
-  query: true,
-  call: true,
-  watch: true,
-  cancelWatch: true,
-  events: true,
-  readBlackBox: true,
-  status: true,
-  activity: true,
-  retire: true,
-  changeMembership: true,
-  transferLeadership: true,
-  triggerSnapshot: true,
-  openSnapshot: true,
-  readSnapshot: true,
-  openRecording: true,
-  readEntries: true,
+  openSnapshot: struct({ consistency }),
+  /** Reads one chunk of the snapshot that is open on this connection. */
+  readSnapshot: struct({ offset: integer }),
+  /** Opens an existing snapshot and the committed entries after it, for replay in a rehearsal. */
+  openRecording: struct({
+    /** The oldest state machine version that the client can replay. */
+    version: integer,
+  }),
+  /** Reads a batch of the log entries that are open on this connection. */
+  readEntries: struct({ index: integer }),
 };
 
-export function isRequest(message: ClientMessage): message is ClientRequest {
-  return message.type in REQUEST_TYPES;
-}
+const RESPONSES = {
+  /** The command was applied, either by this request or by an earlier attempt. */
+  proposeAnswer: struct({
+    /** The index and the term of the command's log entry. */
+    index: integer,
+    term: integer,
+    /** True if the command was already applied. `result` is then the original result. */
+    duplicate: bool,
+    /** The result that the state machine returned. */
+    result: data,
+  }),
+  queryAnswer: struct<QueryOutcome<Uint8Array>>({
+    servedBy: integer,
+    index: integer,
+    ageMs: duration,
+    result: data,
+  }),
+  statusAnswer: struct(STATUS),
+  errorAnswer: struct({
+    code: choice(ERROR_CODES),
+    applied: choice(["no", "yes", "unknown"] as const),
+    message: text,
+    /** The leader to redirect to, or 0 if it is unknown. */
+    leaderId: integer,
+    /** Empty if unknown. */
+    leaderAddress: text,
+    /** The node's log time. The client needs it to generate a new command id. */
+    logTimeMs: integer,
+    /** Human-readable reasons for the rejection, one per line. */
+    why: texts,
+    /** Human-readable steps to fix the problem, one per line. May be empty. */
+    fix: advice,
+    /** For the code `refused`: true if the client does not have permission for the request. */
+    isDenied: optional(bool, false),
+    /** For the code `refused`: what is missing, such as free space or an upgrade of the nodes. */
+    lacks,
+    /** This field and the next are those of `CodedReason`. */
+    reasonCode: reasonCodeField,
+    reasonArgs: omittable(texts),
+  }),
+  /** A notification for a watch. One watch request receives any number of notifications. */
+  watchAnswer: struct({
+    servedBy: integer,
+    /** Correlation ids of other watches on this connection to which the notification also applies. */
+    others: correlationIds,
+    /** The notification as encoded by the state machine. */
+    result: data,
+  }),
+  eventsAnswer: struct<Omit<EventsResponse, "type" | "correlationId">>({
+    nodeId: integer,
+    events: list({ number: integer, ageMs: duration, name: text, message: text, details: text }),
+  }),
+  /** Flight recorder pages, always for complete ranges. See black_box/pages.ts for the format. */
+  blackBoxData: struct({
+    /** The `fromStretch` value for the next request, or 0 if there is no more data. */
+    nextStretch: integer,
+    bytes: data,
+  }),
+  membershipAnswer: struct({
+    /** The log index of the current configuration. */
+    configurationIndex: integer,
+    /** Present only if the leader assigned the node id. */
+    givenId: optional(integer, 0),
+    /** After a `revocationChange`: the resulting list, unless it is empty. */
+    revocations: omittable(REVOCATION_LIST),
+  }),
+  /** Identifies the new leader. */
+  transferAnswer: struct({ leaderId: integer, term: integer }),
+  snapshotAnswer: struct({
+    /** The index of the last entry that the snapshot includes. */
+    index: integer,
+  }),
+  retireAnswer: struct({
+    /** Why the backup destination was not marked; empty if it was, or if the node has none. */
+    backupFailure: text,
+  }),
+  snapshotOpened: struct({
+    nodeId: integer,
+    snapshotId: id,
+    clusterId: id,
+    /** The index of the last entry that the snapshot includes. */
+    index: integer,
+    term: integer,
+    totalBytes: integer,
+  }),
+  snapshotData: struct({
+    offset: integer,
+    /** `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer at the end of the file. */
+    data: snapshotBytes,
+  }),
+  recordingOpened: struct({
+    nodeId: integer,
+    /** The size of the snapshot file. 0 if there is none, because the entries start at index 1. */
+    snapshotBytes: integer,
+    /** The index of the first entry after the snapshot. */
+    firstIndex: integer,
+    lastIndex: integer,
+    logTimeMs: integer,
+  }),
+  /** A batch of complete log records. Only a single record can exceed `APPEND_BYTES_MAX` bytes. */
+  entriesData: struct({ data }),
+};
 
-export type ClientResponse =
-  | ProposeResponse
-  | QueryResponse
-  | WatchResponse
-  | EventsResponse
-  | BlackBoxResponse
-  | StatusResponse
-  | RetireResponse
-  | AdminResponse
-  | BackupResponse
-  | ErrorResponse;
+type Correlated = Omit<Envelope<string>, "type">;
+
+export type ClientRequest = UnionValue<typeof REQUESTS, Correlated>;
+export type ClientResponse = UnionValue<typeof RESPONSES, Correlated>;
 
 /** Any message on a client connection. */
-export type ClientMessage =
-  | Handshake
-  | ClientRequest
-  | ClientResponse;
+export type ClientMessage = Handshake | ClientRequest | ClientResponse;
+
+/** Includes the fast-path messages, because another build may send them in a different layout. */
+export const MESSAGES = unionCodec<ClientRequest | ClientResponse, Correlated>(
+  clientClientMessageLayout,
+  { ...REQUESTS, ...RESPONSES } as UnionEncodings<ClientRequest | ClientResponse, Correlated>,
+  { correlationId: named("requestId", integer) },
+);
+
+export function isRequest(message: ClientMessage): message is ClientRequest {
+  return message.type in REQUESTS;
+}
+
+/** Selects messages by their `type`. */
+type Message<Type extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: Type }>;
+
+export type ProposeRequest = Message<"propose">;
+export type QueryRequest = Message<"query">;
+export type CallRequest = Message<"call">;
+export type StatusRequest = Message<"status">;
+export type WatchRequest = Message<"watch">;
+export type CancelWatchRequest = Message<"cancelWatch">;
+export type WatchResponse = Message<"watchAnswer">;
+export type EventsRequest = Message<"events">;
+export type ReadBlackBoxRequest = Message<"readBlackBox">;
+export type ProposeResponse = Message<"proposeAnswer">;
+export type QueryResponse = Message<"queryAnswer">;
+export type ErrorResponse = Message<"errorAnswer">;
+export type ChangeMembershipRequest = Message<"changeMembership">;
+export type MembershipResponse = Message<"membershipAnswer">;
+export type SnapshotResponse = Message<"snapshotAnswer">;
+export type RetireRequest = Message<"retire">;
+export type RetireResponse = Message<"retireAnswer">;
+export type OpenSnapshotRequest = Message<"openSnapshot">;
+export type OpenSnapshotResponse = Message<"snapshotOpened">;
+export type ReadSnapshotRequest = Message<"readSnapshot">;
+export type ReadSnapshotResponse = Message<"snapshotData">;
+export type OpenRecordingRequest = Message<"openRecording">;
+export type OpenRecordingResponse = Message<"recordingOpened">;
+export type ReadEntriesRequest = Message<"readEntries">;
+export type ReadEntriesResponse = Message<"entriesData">;
+
+export type AdminRequest = Message<"changeMembership" | "transferLeadership" | "triggerSnapshot">;
+export type AdminResponse = Message<"membershipAnswer" | "transferAnswer" | "snapshotAnswer">;
+
+/** The responses with data for a backup or a rehearsal. */
+export type BackupResponse = Message<
+  "snapshotOpened" | "snapshotData" | "recordingOpened" | "entriesData"
+>;
+
+/** The result of an applied command and its position in the log. */
+export type ProposalOutcome = Omit<ProposeResponse, "type" | "correlationId">;

@@ -41,7 +41,7 @@ export interface ShownMessage {
 // The live page receives this whole object. To add a field:
 //
 // 1. Make it optional, because nodes of the previous release do not send it.
-// 2. Add it to `Activity` in schema/client.capnp and to `ACTIVITY` in client_tables.ts.
+// 2. Add it to `Activity` in schema/client.capnp and to `ACTIVITY` in status_tables.ts.
 // 3. Set it in `ActivityRecorder` in driver/activity.ts.
 // 4. Display it in browser/live/node_details.tsx.
 

@@ -35,8 +35,10 @@ import {
   uint16,
   uint32,
   unionCodec,
+  type UnionEncodings,
   unionMember,
   unionTagField,
+  type UnionValue,
 } from "../format/struct_codec.ts";
 import { viewFramed } from "../format/struct_view.ts";
 import { buildFramed } from "../format/struct_writer.ts";
@@ -55,72 +57,16 @@ import {
   writeAppendEntries,
 } from "./peer_hot_codec.ts";
 
-/**
- * Unsigned 32-bit hashes of a node's replicated state, which nodes compare to detect divergence.
- */
-export interface StateHashes {
-  /** The hash of the deduplication cache and the sessions. */
-  readonly tables: number;
-  /** The version of the algorithm for `tables`. Only hashes of the same version are compared. */
-  readonly tablesVersion: number;
-  /** The hash of the state machine's state, or 0 if the state machine provides no hash. */
-  readonly machine: number;
-  /** The version of the algorithm for `machine`, or 0 if the state machine provides no hash. */
-  readonly machineVersion: number;
-  /** See `WriteHistory.origin`. Omitted if it is 0. */
-  readonly origin?: number | undefined;
-}
-
-/** The sender's state hashes after it applied entry `index`. */
-export interface StateHashMessage extends StateHashes {
-  readonly type: "stateHash";
-  readonly term: Term;
-  readonly index: Index;
-  /** The index at which the sender's state diverged from the majority, or 0 if it has not. */
-  readonly deviatesSince: Index;
-}
-
-/** Reports that the sender's state machine threw at entry `index`. */
-export interface StuckMessage {
-  readonly type: "stuck";
-  readonly term: Term;
-  readonly index: Index;
-  /** Describes the entry, its sender and the exception. */
-  readonly reason: string;
-  /** A node that is known to have applied the entry, or 0. */
-  readonly passedBy: number;
-  /** If the write hash differs at `index`: the expected hash, plus 1. */
-  readonly recordedHash: number | undefined;
-}
-
-/** Release 0.11.0 sends this message. The receiver ignores it. */
-export interface LeaderRecordMessage {
-  readonly type: "leaderRecord";
-  readonly term: Term;
-}
-
-/** The leader reports to the witness whether the cluster has access rules. */
-export interface RulesNotice {
-  readonly type: "rulesNotice";
-  readonly term: Term;
-  readonly hasRules: boolean;
-}
-
-/** The sender's wall clock. The receiver responds with its own, unless this is a response. */
-export interface WallClockMessage {
-  readonly type: "wallClock";
-  readonly term: Term;
-  readonly wallMs: number;
-  readonly isResponse: boolean;
-}
-
 /** A message that the consensus core does not see. The sender does not wait for a response. */
-export type DriverMessage =
-  | StateHashMessage
-  | StuckMessage
-  | LeaderRecordMessage
-  | RulesNotice
-  | WallClockMessage;
+export type DriverMessage = UnionValue<typeof DRIVER_MESSAGES, { readonly term: Term }>;
+
+export type StateHashMessage = Extract<DriverMessage, { readonly type: "stateHash" }>;
+export type StuckMessage = Extract<DriverMessage, { readonly type: "stuck" }>;
+export type RulesNotice = Extract<DriverMessage, { readonly type: "rulesNotice" }>;
+export type WallClockMessage = Extract<DriverMessage, { readonly type: "wallClock" }>;
+
+/** The hashes of a node's replicated state. */
+export type StateHashes = Omit<Body<StateHashMessage>, "index" | "deviatesSince">;
 
 /** A Raft RPC from the consensus core, or a message from the driver. */
 export type PeerPayload = Message | DriverMessage;
@@ -226,11 +172,50 @@ const KEEPALIVE = unionMember(
   }),
 );
 
+const DRIVER_MESSAGES = {
+  /**
+   * Unsigned 32-bit hashes of the sender's replicated state after it applied entry `index`. Nodes
+   * compare them to detect divergence.
+   */
+  stateHash: struct({
+    index: integer,
+    /** The hash of the deduplication cache and the sessions. */
+    tables: uint32,
+    /** The version of the algorithm for `tables`. Only hashes of the same version are compared. */
+    tablesVersion: uint32,
+    /** The hash of the state machine's state, or 0 if the state machine provides no hash. */
+    machine: uint32,
+    /** The version of the algorithm for `machine`, or 0 if the state machine provides no hash. */
+    machineVersion: uint32,
+    /** The index at which the sender's state diverged from the majority, or 0 if it has not. */
+    deviatesSince: integer,
+    /** See `WriteHistory.origin`. Omitted if it is 0. */
+    origin: trailing(uint32),
+  }, ({ origin }) => origin === undefined ? SHORT_STATE_HASH : layouts.peerStateHashLayout),
+  /** Reports that the sender's state machine threw at entry `index`. */
+  stuck: struct({
+    index: integer,
+    /** Describes the entry, its sender and the exception. */
+    reason: text,
+    /** A node that is known to have applied the entry, or 0. */
+    passedBy: integer,
+    /** If the write hash differs at `index`: the expected hash, plus 1. */
+    recordedHash: trailing(integer),
+  }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
+  /** Release 0.11.0 sends this message. The receiver ignores it. */
+  leaderRecord: struct({}),
+  /** The leader reports to the witness whether the cluster has access rules. */
+  rulesNotice: struct({ hasRules: bool }),
+  /** The sender's wall clock. The receiver responds with its own, unless this is a response. */
+  wallClock: struct({ wallMs: integer, isResponse: bool }),
+};
+
 /**
  * The codec for all messages except handshakes and keepalives. It includes the fast-path messages,
  * because another build may send them in a different layout.
  */
 const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
+  ...DRIVER_MESSAGES as UnionEncodings<DriverMessage, { term: number }>,
   requestVoteRequest: struct({
     lastLogIndex: integer,
     lastLogTerm: integer,
@@ -275,24 +260,6 @@ const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessage
     session: uint32,
     status: choice(SNAPSHOT_STATUSES),
   }),
-  stateHash: struct<Body<StateHashMessage>>({
-    index: integer,
-    tables: uint32,
-    tablesVersion: uint32,
-    machine: uint32,
-    machineVersion: uint32,
-    deviatesSince: integer,
-    origin: trailing(uint32),
-  }, ({ origin }) => origin === undefined ? SHORT_STATE_HASH : layouts.peerStateHashLayout),
-  stuck: struct({
-    index: integer,
-    reason: text,
-    passedBy: integer,
-    recordedHash: trailing(integer),
-  }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
-  leaderRecord: struct({}),
-  rulesNotice: struct({ hasRules: bool }),
-  wallClock: struct({ wallMs: integer, isResponse: bool }),
 }, { term: integer });
 
 const NO_RECORDS: readonly Uint8Array[] = [];

@@ -11,7 +11,7 @@ import {
 import { singleKeyRange } from "../../../../src/client/key_value/key_range.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
-import { REQUEST_TYPES } from "../../../../src/core/wire/messages/client_messages.ts";
+import { REQUESTS } from "../../../../src/core/wire/messages/client_messages.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {
@@ -253,7 +253,7 @@ describe("the table of expected permissions", () => {
     const leases = { kept: 1, revocable: 2 };
     const sorted = (names: readonly string[]) => [...names].sort((a, b) => a.localeCompare(b));
     const native = [...Object.keys(NATIVE), "propose", "query"];
-    assert.deepEqual(sorted(native), sorted(Object.keys(REQUEST_TYPES)));
+    assert.deepEqual(sorted(native), sorted(Object.keys(REQUESTS)));
     assert.deepEqual(
       sorted(Object.keys(routes(leases))),
       sorted(ROUTES.map((one) => one.operationId)),
