@@ -7,11 +7,13 @@
  *
  * @module
  */
+import { unreachable } from "../../base/assert.ts";
 import { toByteString } from "../../core/state_machine/byte_string.ts";
 import type { CommandGrowth } from "../../core/state_machine/store.ts";
 import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
-import type { KvCommand, KvLifetime, KvOperation } from "../../core/wire/messages/kv_messages.ts";
+import type { KvLifetime } from "../../core/wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { type Addition, traitsOf } from "./command_traits.ts";
 import { HEAP, type MemoryDemand, type MemoryPool } from "./entry_pages.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import { EXPIRY_BYTES, expiryBytes } from "./key_value_quota.ts";
@@ -53,12 +55,10 @@ export class KeyValueGrowth {
     const command = tryDecode(() => decodeKvCommand(bytes));
     // The state machine will reject the command when it is applied.
     if (command === null) return null;
-    const isGrant = command.type === "leaseGrant" || command.type === "leaseGrantAs";
-    const writes = writesOf(command);
-    if (!isGrant && writes.length === 0) return null;
-    const demands: MemoryDemand[] = isGrant
-      ? [{ pool: HEAP, amount: EXPIRY_BYTES }]
-      : writes.flatMap((write) => this.#demandsOf(data, write, pendingCount > 0));
+    const { writes, leaseCount } = collect(traitsOf(command).growth(command));
+    if (writes.length === 0 && leaseCount === 0) return null;
+    const demands = writes.flatMap((write) => this.#demandsOf(data, write, pendingCount > 0));
+    if (leaseCount > 0) demands.push({ pool: HEAP, amount: leaseCount * EXPIRY_BYTES });
     const amounts = new Map<MemoryPool, number>();
     for (const { pool, amount } of demands) addAmount(amounts, pool, amount);
     const pending = this.#pendingAmounts;
@@ -112,18 +112,20 @@ function addAmount(amounts: Map<MemoryPool, number>, pool: MemoryPool, amount: n
   else amounts.set(pool, sum);
 }
 
-/** Returns the writes of both branches of a transaction, because either can run. */
-function writesOf(command: KvCommand | KvOperation): Write[] {
-  switch (command.type) {
-    case "put":
-      return [{ ...command, valueBytes: command.value?.length ?? 0 }];
-    case "increment":
-      return [{ key: command.key, valueBytes: COUNTER_BYTES, mayBeShorter: true }];
-    case "transaction":
-      return [...command.then, ...command.else].flatMap(writesOf);
-    default:
-      return [];
+/** Adds the writes and leases to `found`. Includes all branches, because any of them can run. */
+function collect(
+  additions: readonly Addition[],
+  found = { writes: [] as Write[], leaseCount: 0 },
+): typeof found {
+  for (const addition of additions) {
+    if (addition.kind === "value") found.writes.push(addition);
+    else if (addition.kind === "counter") {
+      found.writes.push({ key: addition.key, valueBytes: COUNTER_BYTES, mayBeShorter: true });
+    } else if (addition.kind === "lease") found.leaseCount += 1;
+    else if (addition.kind === "either") collect(addition.branches.flat(), found);
+    else unreachable(addition);
   }
+  return found;
 }
 
 /**

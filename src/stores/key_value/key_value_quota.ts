@@ -12,8 +12,8 @@ import { unreachable } from "../../base/assert.ts";
 import { counted } from "../../base/counted.ts";
 import { RefusedError } from "../../base/errors.ts";
 import { describeQuotaUsage, quotaFix } from "../../core/state_machine/state_machine_advice.ts";
-import type { KvOperation } from "../../core/wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { type Addition, traitsOf } from "./command_traits.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import type { Fullness } from "./key_value_settings.ts";
 import { NO_ENTRY } from "./key_value_table.ts";
@@ -36,11 +36,6 @@ export const EXPIRY_BYTES = 256;
  * decoding.
  */
 const SLACK_BYTES = 64 * 1024;
-
-interface Put {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | null;
-}
 
 export interface QuotaState {
   readonly usedBytes: number;
@@ -102,51 +97,32 @@ function commandGrowth(data: KeyValueData, bytes: Uint8Array): number | null {
   const command = tryDecode(() => decodeKvCommand(bytes));
   // The state machine will reject the command when it is applied.
   if (command === null) return null;
-  switch (command.type) {
-    case "put":
-      return putGrowth(data, command);
-    case "increment":
-    case "leaseGrant":
-    case "leaseGrantAs":
-      return 0;
-    case "transaction":
-      return stepsGrowth(data, [command]);
-    case "delete":
-    case "deletePrefix":
-    case "leaseKeepAlive":
-    case "leaseRevoke":
-    case "compact":
-    case "keepHistory":
-    case "setAccess":
-    case "setQuota":
-    case "discardHistory":
-    case "raiseRevision":
-      return null;
-    default:
-      return unreachable(command);
-  }
+  return bytesOfAll(data, traitsOf(command).growth(command));
 }
 
-function stepsGrowth(data: KeyValueData, steps: readonly KvOperation[]): number | null {
-  let sum: number | null = null;
-  for (const step of steps) {
-    let growth: number | null = null;
-    if (step.type === "put") growth = putGrowth(data, step);
-    else if (step.type === "transaction") {
-      const branches = [step.then, step.else].map((branch) => stepsGrowth(data, branch));
-      const growths = branches.filter((branch) => branch !== null);
-      if (growths.length > 0) growth = Math.max(...growths);
+/** Returns the sum of the additions, or null if the quota applies to none of them. */
+function bytesOfAll(data: KeyValueData, additions: readonly Addition[]): number | null {
+  const sizes = additions.map((one) => bytesOf(data, one)).filter((size) => size !== null);
+  return sizes.length === 0 ? null : sizes.reduce((sum, size) => sum + size);
+}
+
+function bytesOf(data: KeyValueData, addition: Addition): number | null {
+  switch (addition.kind) {
+    case "value": {
+      const found = data.table.find(addition.key);
+      const before = found === NO_ENTRY ? 0 : data.table.contentBytesOf(found);
+      return Math.max(0, addition.key.length + addition.valueBytes - before);
     }
-    if (growth !== null) sum = (sum ?? 0) + growth;
+    case "counter":
+    case "lease":
+      // These fit in `SLACK_BYTES`, so only a full store rejects them.
+      return 0;
+    case "either": {
+      const sizes = addition.branches.map((branch) => bytesOfAll(data, branch))
+        .filter((size) => size !== null);
+      return sizes.length === 0 ? null : Math.max(...sizes);
+    }
+    default:
+      return unreachable(addition);
   }
-  return sum;
-}
-
-function putGrowth(
-  { table }: KeyValueData,
-  { key, value }: Put,
-): number {
-  const found = table.find(key);
-  const before = found === NO_ENTRY ? 0 : table.contentBytesOf(found);
-  return Math.max(0, key.length + (value?.length ?? 0) - before);
 }

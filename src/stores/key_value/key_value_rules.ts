@@ -28,12 +28,9 @@ import {
 import type {
   KvAccessResult,
   KvAccessRule,
-  KvCommand,
   KvKeys,
-  KvOperation,
   KvOperationResult,
   KvQuery,
-  KvTransaction,
 } from "../../core/wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../core/wire/messages/kv_request_decoder.ts";
 import { comesBefore, fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
@@ -50,6 +47,7 @@ import {
   prefixRange,
   singleKeyRange,
 } from "../../client/key_value/key_range.ts";
+import { type AccessChecks, traitsOf } from "./command_traits.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import { grantsSql, isSqlRule } from "../../client/key_value/sql_rule.ts";
 import { hasSqlMagic } from "../../core/state_machine/sql_magic.ts";
@@ -110,7 +108,7 @@ export class KeyValueRules implements MachineAccess {
   }
 }
 
-class KeyValueAuthorizer implements MachineAuthorizer {
+class KeyValueAuthorizer implements MachineAuthorizer, AccessChecks {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
   readonly #activeRules: () => KvAccessResult;
@@ -130,8 +128,8 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     const command = tryDecode(() => decodeKvCommand(bytes.slice()));
     // Only clients with access to all keys may send a request that cannot be decoded.
     return command === null
-      ? this.#checkKeyRange("write", EVERYTHING)
-      : this.#checkCommand(command);
+      ? this.checkKeyRange("write", EVERYTHING)
+      : traitsOf(command).permission(command, this);
   }
 
   /** A legacy digest excludes the keys that a transaction reads, so a retry may name others. */
@@ -146,12 +144,12 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   query(bytes: Uint8Array): Missing | null {
     if (readPlainGet(bytes, plainGet)) return this.#checkKey("read", bytes, plainGet);
     const query = tryDecode(() => decodeKvQuery(bytes.slice()));
-    return query === null ? this.#checkKeyRange("read", EVERYTHING) : this.#checkQuery(query);
+    return query === null ? this.checkKeyRange("read", EVERYTHING) : this.#checkQuery(query);
   }
 
   watch(bytes: Uint8Array): Missing | null {
     const watch = tryDecode(() => decodeKvWatch(bytes));
-    return this.#checkKeyRange("read", watch === null ? EVERYTHING : watch.keys);
+    return this.checkKeyRange("read", watch === null ? EVERYTHING : watch.keys);
   }
 
   writeAnything(): Missing | null {
@@ -161,7 +159,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   }
 
   readEverything(): Missing | null {
-    return this.#checkKeyRange("read", EVERYTHING);
+    return this.checkKeyRange("read", EVERYTHING);
   }
 
   sqlGrant(): "read" | "write" | null {
@@ -173,87 +171,29 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     return grants.some(({ may }) => may === "write") ? "write" : "read";
   }
 
-  #checkCommand(command: KvCommand): Missing | null {
-    switch (command.type) {
-      case "put":
-      case "delete":
-      case "increment":
-        return this.#checkKeyRange("write", singleKeyRange(command.key));
-      case "deletePrefix":
-        return this.#checkKeyRange("write", prefixRange(command.prefix));
-      case "leaseGrant":
-      case "leaseGrantAs":
-      case "leaseKeepAlive":
-        return this.writeAnything();
-      case "leaseRevoke":
-        return this.writeAnything() ?? this.#checkLeaseKeys("write", command);
-      case "transaction":
-        return this.#checkTransaction(command);
-      case "compact":
-      case "keepHistory":
-      case "discardHistory":
-      case "raiseRevision":
-        return this.#requireOperator("the history");
-      case "setAccess":
-        return { may: "operate", what: "the access rules" };
-      case "setQuota":
-        return this.#requireOperator("the quota");
-      default:
-        return unreachable(command);
-    }
-  }
-
   #checkQuery(query: KvQuery): Missing | null {
     switch (query.type) {
       case "get":
-        return this.#checkKeyRange("read", singleKeyRange(query.key));
+        return this.checkKeyRange("read", singleKeyRange(query.key));
       case "list":
-        return this.#checkKeyRange("read", prefixRange(query.prefix));
+        return this.checkKeyRange("read", prefixRange(query.prefix));
       case "lease":
-        return this.#checkLeaseKeys("read", query);
+        return this.checkLeaseKeys("read", query);
       case "leases":
         return this.readEverything();
       case "range":
       case "copy":
-        return this.#checkKeyRange("read", query.keys);
+        return this.checkKeyRange("read", query.keys);
       case "transaction":
-        return this.#checkTransaction(query);
+        return traitsOf(query).permission(query, this);
       case "history":
-        return this.#requireOperator("the history");
+        return this.requireOperator("the history");
       case "access":
-        return this.#requireOperator("the access rules");
+        return this.requireOperator("the access rules");
       case "quota":
-        return this.#requireOperator("the quota");
+        return this.requireOperator("the quota");
       default:
         return unreachable(query);
-    }
-  }
-
-  #checkTransaction({ compares, then, else: otherwise }: KvTransaction): Missing | null {
-    for (const { keys } of compares) {
-      const missing = this.#checkKeyRange("read", keys);
-      if (missing !== null) return missing;
-    }
-    // Check both branches. Otherwise a denial would reveal the contents of keys.
-    for (const step of [...then, ...otherwise]) {
-      const missing = this.#checkStep(step);
-      if (missing !== null) return missing;
-    }
-    return null;
-  }
-
-  #checkStep(step: KvOperation): Missing | null {
-    switch (step.type) {
-      case "range":
-        return this.#checkKeyRange("read", step.keys);
-      case "put":
-        return this.#checkKeyRange("write", singleKeyRange(step.key));
-      case "delete":
-        return this.#checkKeyRange("write", step.keys);
-      case "transaction":
-        return this.#checkTransaction(step);
-      default:
-        return unreachable(step);
     }
   }
 
@@ -262,14 +202,14 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       return result.results.every((one) => this.#mayReadResult(one));
     }
     return result.type !== "range" ||
-      result.entries.every(({ key }) => this.#checkKeyRange("read", singleKeyRange(key)) === null);
+      result.entries.every(({ key }) => this.checkKeyRange("read", singleKeyRange(key)) === null);
   }
 
-  #checkLeaseKeys(
+  checkLeaseKeys(
     may: "read" | "write",
     { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
   ): Missing | null {
-    const everything = this.#checkKeyRange(may, EVERYTHING);
+    const everything = this.checkKeyRange(may, EVERYTHING);
     const { leases } = this.#data();
     if (everything === null || leases.get(leaseId) === undefined) return null;
     let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_CHECKED_MAX;
@@ -279,14 +219,14 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       visit: (key) => {
         left -= 1;
         if (left < 0) isAllowed = may === "read";
-        else isAllowed = this.#checkKeyRange(may, singleKeyRange(fromByteString(key))) === null;
+        else isAllowed = this.checkKeyRange(may, singleKeyRange(fromByteString(key))) === null;
         return isAllowed && left >= 0;
       },
     });
     return isAllowed ? null : { may, what: `all keys of lease ${leaseId}` };
   }
 
-  #requireOperator(what: string): Missing | null {
+  requireOperator(what: string): Missing | null {
     const isAllowed = this.#callerRules === null && this.#caller === null;
     return isAllowed ? null : { may: "operate", what };
   }
@@ -296,10 +236,10 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     bytes: Uint8Array,
     { keyStart, keyEnd }: PlainGet,
   ): Missing | null {
-    return this.#checkKeyRange(may, singleKeyRange(bytes.subarray(keyStart, keyEnd)));
+    return this.checkKeyRange(may, singleKeyRange(bytes.subarray(keyStart, keyEnd)));
   }
 
-  #checkKeyRange(may: "read" | "write", keys: KvKeys): Missing | null {
+  checkKeyRange(may: "read" | "write", keys: KvKeys): Missing | null {
     const isReadOnly = may === "write" && this.#caller?.role === "reader";
     const rules = this.#callerRules;
     const isAllowed = rules === null ||

@@ -1,6 +1,6 @@
 /**
  * The digests of key-value commands in formats 2 to 8. Replicas of different releases must compute
- * the same digests in these formats, so this file must not change.
+ * the same digests in these formats, so they must not change.
  *
  * These digests ignore the fields before an empty field, the reads of a transaction, and options
  * that only change the response. Format 9 replaces them (see key_value_digest.ts).
@@ -65,11 +65,18 @@ const TAGS = {
 
 const UTF_8 = new TextEncoder();
 
-export function legacyDigestOfCommand(command: KvCommand): number {
+type LegacyCommand = Extract<KvCommand, { readonly type: keyof typeof TAGS }>;
+
+/** A command that is added later needs no legacy digest, because formats 2 to 8 reject it. */
+export function hasLegacyDigest(command: KvCommand): command is LegacyCommand {
+  return command.type in TAGS;
+}
+
+export function legacyDigestOfCommand(command: LegacyCommand): number {
   return toDigest(hashCommand(command));
 }
 
-function hashCommand(command: KvCommand): number {
+function hashCommand(command: LegacyCommand): number {
   switch (command.type) {
     case "put": {
       const hash = hashBytes(hashKey(HASH_SEED, command.key), command.value);
