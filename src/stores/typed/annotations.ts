@@ -17,22 +17,41 @@
  */
 import type { MachineVersion } from "../../base/types.ts";
 
-/**
- * `version` and the name of the command identify the definition that validated it. `source` is
- * where the handler's input comes from:
- *
- * - `output`: the next element, which is the output of the schema.
- * - `input`: the request, because the schema did not change it.
- * - `schema`: each node runs the schema, because its output cannot be stored.
- * - `retry`: nowhere. The entry only retrieves the cached result of an earlier attempt.
- */
-export type LoggedStamp = readonly [
-  version: MachineVersion,
-  timeMs: number,
-  seed: string,
-  source: "output" | "input" | "schema" | "retry",
-  output?: unknown,
-];
+/** Where the handler of a stamped command gets its input. The names are stored in the log. */
+export type InputSource =
+  /** From the stamp, which has the output of the schema. */
+  | "output"
+  /** From the request, because the schema did not change it. */
+  | "input"
+  /** From the schema, which each node runs again because its output cannot be stored. */
+  | "schema"
+  /** No handler runs. The entry only retrieves the cached result of an earlier attempt. */
+  | "retry";
+
+/** The leader's annotation of a command. It is stored as a JSON array of the fields in this order. */
+export interface LoggedStamp {
+  /** Together with the name of the command, it identifies the definition that validated it. */
+  readonly version: MachineVersion;
+  readonly timeMs: number;
+  readonly seed: string;
+  readonly source: InputSource;
+  /** Present only if `source` is `output`. */
+  readonly output?: unknown;
+}
+
+/** Returns the JSON of a stamp. `outputJson` is the JSON of its `output`, if it has one. */
+export function encodeStamp(stamp: Omit<LoggedStamp, "output">, outputJson?: string): string {
+  const { version, timeMs, seed, source } = stamp;
+  const output = outputJson === undefined ? "" : `,${outputJson}`;
+  return `[${version},${timeMs},"${seed}","${source}"${output}]`;
+}
+
+/** Returns null if the annotation is missing, or is that of a client. */
+export function readStamp(annotation: unknown): LoggedStamp | null {
+  if (!Array.isArray(annotation)) return null;
+  const [version, timeMs, seed, source, output] = annotation;
+  return { version, timeMs, seed, source, output };
+}
 
 /** The opening brace of a request, followed by the mark. */
 const START = "{ \t\r";

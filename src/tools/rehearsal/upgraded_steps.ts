@@ -11,6 +11,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import { type Stamp, TYPED_FORMAT } from "../../base/types.ts";
 import {
   type LoggedStamp,
+  readStamp,
   splitAnnotation,
   withoutAnnotation,
 } from "../../stores/typed/annotations.ts";
@@ -32,8 +33,8 @@ const SLICE_STEPS = 1024;
 /** Returns the stamp of a recorded typed command, or null if the step has none. */
 export function loggedStampOf(step: RecordedStep): LoggedStamp | null {
   if (step.type !== "command") return null;
-  const [stamp] = splitAnnotation(decodeUtf8OrEmpty(step.payload.subarray(COMMAND_ID_BYTES)));
-  return Array.isArray(stamp) ? stamp as unknown as LoggedStamp : null;
+  const [annotation] = splitAnnotation(decodeUtf8OrEmpty(step.payload.subarray(COMMAND_ID_BYTES)));
+  return readStamp(annotation);
 }
 
 /** Validates a command as a leader does. `fallback` is required if the entry has no stamp. */
@@ -45,8 +46,8 @@ export function restampCommand(
   const { payload, logTimeMs } = step;
   const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.subarray(COMMAND_ID_BYTES)];
   const logged = loggedStampOf(step);
-  if (isSessionControl(id) || logged?.[3] === "retry") return step;
-  const stamp = logged ? { wallMs: logged[1], isAgreed: true, seed: logged[2] } : fallback!;
+  if (isSessionControl(id) || logged?.source === "retry") return step;
+  const stamp = logged ? { wallMs: logged.timeMs, isAgreed: true, seed: logged.seed } : fallback!;
   const request = logged ? withoutAnnotation(command) : command;
   const entry = stamping.stamp(request, { ...stamp, logTimeMs, version, isRecorded: !!logged });
   if ("reason" in entry) return { ...step, refusal: entry.reason };
@@ -56,7 +57,7 @@ export function restampCommand(
 /** Estimates the date at which log time was 0. */
 function estimateEpochWallMs({ steps, snapshot, epochWallMs }: Recording, nowMs: number): number {
   const stamped = steps.find(loggedStampOf);
-  if (stamped !== undefined) return loggedStampOf(stamped)![1] - stamped.logTimeMs;
+  if (stamped !== undefined) return loggedStampOf(stamped)!.timeMs - stamped.logTimeMs;
   return epochWallMs ?? nowMs - ((steps.at(-1) ?? snapshot?.meta)?.logTimeMs ?? 0);
 }
 
