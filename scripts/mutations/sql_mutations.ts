@@ -177,12 +177,6 @@ export const sqlMutations: readonly Mutation[] = [
     file: "src/stores/sql/follower/follower_reads.ts",
     find: "call.isForwarded = true;",
     replace: "call.isForwarded = true;\n if (this.#unconfirmed.delete(call)) this.#start(call);",
-    also: [{
-      file: "src/stores/sql/follower/follower_reads.ts",
-      find: "if (refusal === null) this.#start(call);",
-      replace:
-        "if (this.#awaitingDatabase.has(call)) return;\n if (refusal === null) this.#start(call);",
-    }],
     seedFactor: 8,
   },
   {
