@@ -20,7 +20,8 @@ import {
 import { Rollout } from "./rollout.ts";
 import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpectedError } from "./expected_error.ts";
-import { type CheckerOptions, MachineChecker } from "./machine_checker.ts";
+import type { CheckerOptions } from "./checked_run.ts";
+import { MachineChecker } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
 import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 

@@ -16,7 +16,7 @@ import { TemporaryMachines } from "../../core/state_machine/temporary_machines.t
 import type { FaultKind } from "./faults/fault_table.ts";
 import { checkMachineTest } from "./machine_checks.ts";
 import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";
-import type { ModelMachine } from "./machine_checker.ts";
+import type { ModelMachine } from "./checked_run.ts";
 import type { Prng } from "./prng.ts";
 import { type Release, releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";

@@ -106,7 +106,7 @@ export {
   type StateMachineTestOptions,
   testStateMachine,
 } from "./test_state_machine.ts";
-export type { ModelMachine } from "../simulator/machine_checker.ts";
+export type { ModelMachine } from "../simulator/checked_run.ts";
 export { type RehearsalOptions, rehearse } from "../rehearsal/rehearse.ts";
 export type { RehearsedCluster } from "../rehearsal/cluster_recording.ts";
 export type { MachineMaker } from "../rehearsal/machine_code.ts";
