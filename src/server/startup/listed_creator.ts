@@ -2,10 +2,11 @@
  * The part of the startup decision for empty nodes with fixed ids. It picks the one node that
  * restores the backup or bootstraps alone. The other nodes then join that node.
  *
- * Among the nodes that respond, the node with the lowest id creates the cluster. It first publishes
- * a claim, and then probes the others again. If two nodes can reach each other, at least one of
- * them therefore sees the other's claim. This holds even if a node with a lower id starts while a
- * restore is running.
+ * Among the nodes that respond, the node with the lowest id is the _creator_. It first makes a
+ * _proposal_ with itself as the only member (the action `propose`), which the other nodes see as
+ * `isWritten` in its `BootstrapState`. It then probes them again, and creates the cluster only if none
+ * of them has a proposal. If two nodes can reach each other, at least one of them therefore sees the
+ * other's proposal. This holds even if a node with a lower id starts while a restore is running.
  *
  * @module
  */
@@ -15,6 +16,12 @@ import type { ClusterOrigin } from "./choose_origin.ts";
 import { type StartupDecision, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts } from "./startup_facts.ts";
 
+/** An empty node that could become the creator. */
+interface Candidate {
+  readonly id: NodeId;
+  readonly instanceId: InstanceId;
+}
+
 /**
  * Decides whether this empty node creates the cluster, or waits for another node. The caller must
  * have checked that no cluster is running and that there is no other reason to wait.
@@ -23,9 +30,26 @@ export function chooseClusterCreator(
   facts: EmptyNodeFacts,
   { origin, address }: { readonly origin: ClusterOrigin; readonly address: Address },
 ): StartupDecision {
-  const { options: { nodeId, formation }, directory: { own }, probes } = facts;
+  const { options: { nodeId, formation }, directory: { own: ownState } } = facts;
   const restores = origin === "backup";
-  const self = { id: nodeId, address, instanceId: own.instanceId };
+  const self = { id: nodeId, address, instanceId: ownState.instanceId };
+  const forOtherNode = waitForOtherNode(facts, self, restores);
+  if (forOtherNode !== null) return forOtherNode;
+  const forMorePeers = formation.kind === "peers"
+    ? waitIfTooFewPeers(facts, formation.peers)
+    : null;
+  if (forMorePeers !== null) return forMorePeers;
+  const hasProposed = ownState.isWritten && ownState.restores === restores;
+  if (!hasProposed) return { action: "propose", members: [self], lacking: [], restores };
+  return restores ? { action: "restore" } : { action: "bootstrap", members: "alone" };
+}
+
+/** Makes this node wait if another node is the creator, or may see a backup that this node does not. */
+function waitForOtherNode(
+  { probes }: EmptyNodeFacts,
+  self: Candidate,
+  restores: boolean,
+): StartupDecision | null {
   for (const { address, source, result } of probes) {
     if (source === "inbound") continue;
     if (result.kind === "empty" && result.nodeId !== ANY_ID) {
@@ -34,7 +58,8 @@ export function chooseClusterCreator(
       if (state.restores && !restores) return wait({ code: "backups_differ", address });
       const other = { id: result.nodeId, instanceId: state.instanceId };
       const goesFirst = state.restores === restores && precedes(other, self);
-      if (state.isWritten || goesFirst) {
+      const hasProposed = state.isWritten;
+      if (hasProposed || goesFirst) {
         return wait({ code: "others_create", addresses: [address] });
       }
     } else if (source === "configured" && !restores) {
@@ -43,12 +68,7 @@ export function chooseClusterCreator(
       return wait({ code: "peer_not_ready", address });
     }
   }
-  const shortfall = formation.kind === "peers" ? waitIfTooFewPeers(facts, formation.peers) : null;
-  if (shortfall !== null) return shortfall;
-  if (!own.isWritten || own.restores !== restores) {
-    return { action: "propose", members: [self], lacking: [], restores };
-  }
-  return restores ? { action: "restore" } : { action: "bootstrap", members: "alone" };
+  return null;
 }
 
 /**
@@ -69,9 +89,6 @@ function waitIfTooFewPeers(
 }
 
 /** Instance ids break the tie between two nodes that were given the same id. */
-function precedes(
-  one: { readonly id: NodeId; readonly instanceId: InstanceId },
-  other: { readonly id: NodeId; readonly instanceId: InstanceId },
-): boolean {
+function precedes(one: Candidate, other: Candidate): boolean {
   return one.id === other.id ? one.instanceId < other.instanceId : one.id < other.id;
 }
