@@ -1,5 +1,4 @@
 /** Adds TLS and store flags to the `raft start` commands that errors and reports suggest. */
-import { tlsFlagsFor } from "./advice.ts";
 import { shellQuote } from "./shell_quote.ts";
 import { MachineKind } from "./types.ts";
 
@@ -16,6 +15,16 @@ const UNKNOWN_SECRET_FILE = "SECRET_FILE";
 export const SECRET_PLACEHOLDER: readonly string[] = [SECRET_FILE_FLAG, UNKNOWN_SECRET_FILE];
 
 export const TLS_OPTIONAL_FLAG = "--tls-optional";
+
+/**
+ * Rewrites the paths in the `--tls-` flags so that they name the files of node `id`.
+ * `raft tls issue` writes to a directory named `node-ID`, so each node id has its own paths.
+ */
+export function tlsFlagsFor(id: number | string, flags: readonly string[]): string[] {
+  return flags.map((flag, at) =>
+    flags[at - 1]?.startsWith("--tls-") ? flag.replace(/\bnode-\d+(?=\/|$)/, `node-${id}`) : flag
+  );
+}
 
 /** Returns the quoted flags, each with a leading space. */
 export function flagsText(flags: readonly string[]): string {

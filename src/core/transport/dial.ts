@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { REMOTE_TLS_ONLY } from "../../base/advice.ts";
+import { REMOTE_TLS_ONLY } from "../../base/wire_advice.ts";
 import { splitAddress } from "../../base/address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import {

@@ -2,18 +2,16 @@
  * Error messages and fix steps for a node that cannot bootstrap, join or reach its cluster. Most
  * have one wording for the library and one for the CLI.
  */
+import { cliOnlyAdvice, libraryStartAdvice, type Words } from "../../base/advice.ts";
 import {
-  cliOnlyAdvice,
   type ConflictingMember,
   describeConflict,
   emptyStartAdvice,
   type EmptyStartSettings,
   idInUseFix,
-  libraryStartAdvice,
   NEW_SERVER_FIX,
   setAddressCommand,
-  type Words,
-} from "../../base/advice.ts";
+} from "../../base/join_advice.ts";
 import { shellQuote } from "../../base/shell_quote.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 

@@ -12,7 +12,7 @@ import {
   checkText,
   invalidArgument,
 } from "../../base/checks.ts";
-import { SQL_REHEARSAL_FIX } from "../../base/advice.ts";
+import { SQL_REHEARSAL_FIX } from "./rehearsal_advice.ts";
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
   HEARTBEAT_MS_DEFAULT,

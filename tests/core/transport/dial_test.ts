@@ -1,7 +1,7 @@
 /** Dialing a node: the connection, the handshake and their timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { REMOTE_TLS_ONLY, TLS_ONLY } from "../../../src/base/advice.ts";
+import { REMOTE_TLS_ONLY, TLS_ONLY } from "../../../src/base/wire_advice.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { callNode } from "../../../src/core/transport/call_node.ts";
 import { Dial, type DialedConnection } from "../../../src/core/transport/dial.ts";

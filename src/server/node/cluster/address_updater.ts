@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { markAsRemoteText } from "../../../base/advice.ts";
+import { markAsRemoteText } from "../../../base/wire_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import {

@@ -14,7 +14,8 @@
  *
  * @module
  */
-import { cliText, libraryText, suggestNodeId, type Words } from "../../../base/advice.ts";
+import { cliText, libraryText, type Words } from "../../../base/advice.ts";
+import { suggestNodeId } from "../../../base/join_advice.ts";
 import {
   FORMER_CLUSTER_FIX,
   type JoinAdvice,

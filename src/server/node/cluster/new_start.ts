@@ -12,7 +12,7 @@ import {
   idInUseFix,
   idInUseMessage,
   suggestNodeId,
-} from "../../../base/advice.ts";
+} from "../../../base/join_advice.ts";
 import {
   lostDirectoryFix,
   noQuorumToReplaceFix,

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { NEW_SERVER_FIX, type Words } from "../../../base/advice.ts";
+import type { Words } from "../../../base/advice.ts";
+import { NEW_SERVER_FIX } from "../../../base/join_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 

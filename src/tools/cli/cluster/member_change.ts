@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/join_advice.ts";
 import type {
   ClusterMember,
   Membership,

@@ -36,13 +36,15 @@ import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/draw_table.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
-import { cliText, COPY_SETTINGS_FIX, tlsFlagsFor } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/join_advice.ts";
 import { shellQuote } from "../../../base/shell_quote.ts";
 import {
   isRescueCopy,
   rescueCopyFlags,
   startFlagsText,
   storeFlags,
+  tlsFlagsFor,
 } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { saveCopySteps } from "../../../client/administration/snapshot_advice.ts";

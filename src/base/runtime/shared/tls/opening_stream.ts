@@ -9,7 +9,7 @@
  * @module
  */
 import { clearTimeout, setTimeout } from "node:timers";
-import { TLS_ONLY } from "../../../advice.ts";
+import { TLS_ONLY } from "../../../wire_advice.ts";
 import type { ReasonCode } from "../../../reason_codes.ts";
 import {
   type ByteStream,

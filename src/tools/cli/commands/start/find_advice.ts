@@ -2,7 +2,8 @@
  * Adapts error advice for a node that runs with `--find`. The standard advice is to assign an id
  * and add a member manually, but with `--find` the cluster does both automatically.
  */
-import { cliText, NEW_SERVER_FIX } from "../../../../base/advice.ts";
+import { cliText } from "../../../../base/advice.ts";
+import { NEW_SERVER_FIX } from "../../../../base/join_advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
 import { certificateFix } from "../../../../base/security_advice.ts";
 import { cliFixLines, errorText, RaftError } from "../../../../base/errors.ts";

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { cliText, libraryText } from "../../../../../src/base/advice.ts";
 import {
-  cliText,
   COPY_SETTINGS_FIX,
   idInUseFix,
-  libraryText,
   NEW_SERVER_FIX,
-} from "../../../../../src/base/advice.ts";
+} from "../../../../../src/base/join_advice.ts";
 import { DeniedError } from "../../../../../src/base/errors.ts";
 import { certificateFix } from "../../../../../src/base/security_advice.ts";
 import { directoryGoneFix } from "../../../../../src/core/driver/driver_advice.ts";
