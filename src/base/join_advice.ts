@@ -9,17 +9,6 @@ import { shellQuote } from "./shell_quote.ts";
 import { tlsFlagsFor } from "./tls_advice.ts";
 import type { Address, NodeId } from "./types.ts";
 
-/** Only the leader writes backups, so a server without these looks healthy until it is elected. */
-export const COPY_SETTINGS_FIX =
-  "copy the cluster's API and backup settings, such as --api and --backup, to each new server";
-
-/** Follows the steps that add or replace a server. A witness needs none of these settings. */
-export const NEW_SERVER_FIX: Words = {
-  program:
-    "give each new server the same options as the other servers, including those for backups",
-  command: COPY_SETTINGS_FIX,
-};
-
 /** Suggests an id for a new member. Gaps are skipped: they may belong to removed members. */
 export function suggestNodeId(ids: readonly NodeId[]): NodeId {
   return Math.max(0, ...ids) + 1;

@@ -9,9 +9,9 @@ import {
   emptyStartAdvice,
   type EmptyStartSettings,
   idInUseFix,
-  NEW_SERVER_FIX,
   setAddressCommand,
 } from "../../base/join_advice.ts";
+import { NEW_SERVER_FIX } from "../../base/startup_advice.ts";
 import { shellQuote } from "../../base/shell_quote.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 

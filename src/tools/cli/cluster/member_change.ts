@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/join_advice.ts";
+import { describeConflict, suggestNodeId } from "../../../base/join_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/startup_advice.ts";
 import type {
   ClusterMember,
   Membership,

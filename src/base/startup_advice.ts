@@ -1,9 +1,20 @@
 /**
- * Advice for a node that cannot listen on its address, or that was started twice.
+ * Advice for starting a node: the settings of a new server, and an address that cannot be used.
  *
  * @module
  */
 import type { Words } from "./advice.ts";
+
+/** Only the leader writes backups, so a server without these looks healthy until it is elected. */
+export const COPY_SETTINGS_FIX =
+  "copy the cluster's API and backup settings, such as --api and --backup, to each new server";
+
+/** Follows the steps that add or replace a server. A witness needs none of these settings. */
+export const NEW_SERVER_FIX: Words = {
+  program:
+    "give each new server the same options as the other servers, including those for backups",
+  command: COPY_SETTINGS_FIX,
+};
 
 export const START_ONCE =
   "if a development server reloads your module, start the node only once, on " +
