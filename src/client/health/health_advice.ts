@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX } from "../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../base/server_advice.ts";
 import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";

@@ -1,6 +1,6 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
-import { NEW_SERVER_FIX, START_ONCE } from "../../base/startup_advice.ts";
+import { NEW_SERVER_FIX, START_ONCE } from "../../base/server_advice.ts";
 import { shellQuote } from "../../base/shell_quote.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import {

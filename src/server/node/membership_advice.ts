@@ -11,7 +11,7 @@ import {
   idInUseFix,
   setAddressCommand,
 } from "../../base/join_advice.ts";
-import { NEW_SERVER_FIX } from "../../base/startup_advice.ts";
+import { NEW_SERVER_FIX } from "../../base/server_advice.ts";
 import { shellQuote } from "../../base/shell_quote.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 

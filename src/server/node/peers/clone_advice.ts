@@ -4,7 +4,7 @@
  * @module
  */
 import type { Words } from "../../../base/advice.ts";
-import { NEW_SERVER_FIX } from "../../../base/startup_advice.ts";
+import { NEW_SERVER_FIX } from "../../../base/server_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { describeConflict, suggestNodeId } from "../../../base/join_advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/server_advice.ts";
 import type {
   ClusterMember,
   Membership,

@@ -35,7 +35,7 @@ import { lockOutNotes } from "../cluster/removal_advice.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/draw_table.ts";
 import { credentialFlags, withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/server_advice.ts";
 import { shellQuote } from "../../../base/shell_quote.ts";
 
 const COLUMNS = ["id", "address", "voter"];

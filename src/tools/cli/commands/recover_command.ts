@@ -37,7 +37,7 @@ import { alignColumns } from "../format/draw_table.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText } from "../../../base/advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/server_advice.ts";
 import { shellQuote } from "../../../base/shell_quote.ts";
 import {
   isRescueCopy,

@@ -11,7 +11,7 @@ import {
   NoInodesError,
 } from "../../../base/runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/server_advice.ts";
 
 export interface FileFailure {
   readonly exit: ExitCode;

@@ -12,7 +12,7 @@ import { FakeCluster, membershipOf } from "../fake_cluster.ts";
 import { memberOf, statusOf } from "../fake_status.ts";
 import type { Ran } from "../run_line.ts";
 import { runVirtualLine } from "../virtual_line.ts";
-import { COPY_SETTINGS_FIX } from "../../../../src/base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../src/base/server_advice.ts";
 
 /** Returns the options of the last call of `name`, or undefined if there was none. */
 function lastCall({ cluster }: Ran, name = "changeMembership"): unknown {

@@ -22,7 +22,7 @@ import { findBlockingProblem } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/server_advice.ts";
 import { shellQuote } from "../../../../base/shell_quote.ts";
 
 /** Permission bits for the group and for other users. */

@@ -14,7 +14,7 @@ import type { HealthVerdict } from "../../../../core/wire/messages/health_verdic
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/server_advice.ts";
 
 const NAME = "witness";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { cliText } from "../../../../base/advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/server_advice.ts";
 import { DAMAGED_IDENTITY_FIX } from "../../../../core/storage/storage_advice.ts";
 import { RefusedError } from "../../../../base/errors.ts";
 import { votingServers } from "../../../../core/consensus/witness_quorum.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX } from "../../../../base/startup_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/server_advice.ts";
 import { shellQuote } from "../../../../base/shell_quote.ts";
 import {
   flagsText,

@@ -3,7 +3,7 @@
  * and add a member manually, but with `--find` the cluster does both automatically.
  */
 import { cliText } from "../../../../base/advice.ts";
-import { NEW_SERVER_FIX } from "../../../../base/startup_advice.ts";
+import { NEW_SERVER_FIX } from "../../../../base/server_advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
 import { certificateFix } from "../../../../base/security_advice.ts";
 import { cliFixLines, errorText, RaftError } from "../../../../base/errors.ts";

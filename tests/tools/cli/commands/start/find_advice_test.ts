@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { cliText, libraryText } from "../../../../../src/base/advice.ts";
 import { idInUseFix } from "../../../../../src/base/join_advice.ts";
-import { COPY_SETTINGS_FIX, NEW_SERVER_FIX } from "../../../../../src/base/startup_advice.ts";
+import { COPY_SETTINGS_FIX, NEW_SERVER_FIX } from "../../../../../src/base/server_advice.ts";
 import { DeniedError } from "../../../../../src/base/errors.ts";
 import { certificateFix } from "../../../../../src/base/security_advice.ts";
 import { directoryGoneFix } from "../../../../../src/core/driver/driver_advice.ts";

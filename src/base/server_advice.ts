@@ -1,5 +1,5 @@
 /**
- * Advice for starting a node: the settings of a new server, and an address that cannot be used.
+ * Advice for starting a server: the settings that it needs, and an address that it cannot use.
  *
  * @module
  */
