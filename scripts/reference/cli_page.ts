@@ -10,11 +10,16 @@ import {
   COMPARISON_HEADING,
   comparisonFor,
 } from "../../src/tools/cli/line/command_comparisons.ts";
-import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
+import { flagSections, shownFlags } from "../../src/tools/cli/line/flag_sections.ts";
 import { loadCommands } from "../../src/tools/cli/line/help.ts";
 import { usageLine } from "../../src/tools/cli/settings/usage_line.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { fieldsOf, placeholderOf, visibleFields } from "../../src/core/config/settings.ts";
+import {
+  fieldsOf,
+  placeholderOf,
+  type SettingField,
+  visibleFields,
+} from "../../src/core/config/settings.ts";
 import { anchorOf, codeBlock, commandLink, inline, paragraph, table } from "./markdown.ts";
 import { fieldTable } from "./setting_tables.ts";
 
@@ -24,10 +29,51 @@ function descriptionBlock(line: string): string {
   return isSyntax ? codeBlock("text", line) : paragraph(inline(line));
 }
 
-function commandBlocks(command: Command): string[] {
-  const positional = fieldsOf(command.arguments);
+/** A flag that this many commands describe in the same words is described only once. */
+const SHARED_FLAG_COMMANDS_MIN = 5;
+
+/** `raft help` has all examples of a command. */
+const EXAMPLES_MAX = 3;
+
+/** Returns the shared flags, each under the text that describes it. */
+function sharedFlagsOf(commands: readonly Command[]): Map<string, SettingField> {
+  const flags = commands.flatMap(shownFlags).map((field) => [fieldTable([field]), field] as const);
+  const countOf = (text: string): number => flags.filter(([other]) => other === text).length;
+  return new Map(flags.filter(([text]) => countOf(text) >= SHARED_FLAG_COMMANDS_MIN));
+}
+
+/** A table of the command's own flags, and the names of the flags that are described elsewhere. */
+function flagBlocks(fields: readonly SettingField[], common: ReadonlySet<string>): string[] {
+  const own = fields.filter((field) => !common.has(fieldTable([field])));
+  const names = fields.filter((field) => !own.includes(field)).map(({ flag }) => `\`--${flag}\``);
+  return [
+    ...(own.length === 0 ? [] : [fieldTable(own)]),
+    ...(names.length === 0
+      ? []
+      : [paragraph(`[Common flags](#common-flags): ${names.join(", ")}`)]),
+  ];
+}
+
+/** The first examples that show more than the command's name and JSON output. */
+function exampleBlocks({ name, examples }: Command): string[] {
+  const shown = Object.entries(examples)
+    .filter(([line]) => line.replace(/ (-o json|--json)$/, "") !== `raft ${name}`)
+    .slice(0, EXAMPLES_MAX)
+    .map(([line, what]) => `# ${what}\n${line}`);
+  return shown.length === 0 ? [] : ["**Examples**", codeBlock("sh", shown.join("\n\n"))];
+}
+
+/** Omits a lone argument such as "KEY: The key", which the usage line already explains. */
+function argumentBlocks(command: Command): string[] {
+  const fields = fieldsOf(command.arguments);
+  const isObvious = fields.length === 1 &&
+    /^The (key|\w+ id|(id|name) of the \w+)$/.test(fields[0]!.summary);
+  if (fields.length === 0 || isObvious) return [];
+  return [fieldTable(fields, { heading: "Argument", labelOf: placeholderOf })];
+}
+
+function commandBlocks(command: Command, common: ReadonlySet<string>): string[] {
   const comparison = comparisonFor(command.name);
-  const examples = Object.entries(command.examples).map(([line, what]) => `# ${what}\n${line}`);
   return [
     `### raft ${command.name}`,
     paragraph(`${inline(command.summary)}.`),
@@ -36,15 +82,12 @@ function commandBlocks(command: Command): string[] {
     ...(comparison === undefined
       ? []
       : [`For similar commands, see [${comparison.title}](${anchorOf(comparison.title)}).`]),
-    ...(positional.length === 0
-      ? []
-      : [fieldTable(positional, { heading: "Argument", labelOf: placeholderOf })]),
+    ...argumentBlocks(command),
     ...flagSections(command).flatMap(({ topic, fields }) => [
       ...(topic === null ? [] : [`#### ${topic}`]),
-      fieldTable(fields),
+      ...flagBlocks(fields, common),
     ]),
-    "**Examples**",
-    codeBlock("sh", examples.join("\n\n")),
+    ...exampleBlocks(command),
   ];
 }
 
@@ -54,12 +97,19 @@ export async function cliPage(): Promise<string[]> {
     title: heading === "SQL" ? heading : heading[0] + heading.slice(1).toLowerCase(),
     commands: await loadCommands(catalogue.filter((entry) => entry.heading === heading)),
   })));
+  const globalFlags = visibleFields(globalSettings);
+  const sharedFlags = sharedFlagsOf(chapters.flatMap(({ commands }) => commands));
+  const common = new Set([
+    ...globalFlags.map((field) => fieldTable([field])),
+    ...sharedFlags.keys(),
+  ]);
   return [
     "# CLI reference",
     paragraph(
       "The `raft` program runs a node or acts as a client. It writes results to standard output, " +
         "and all other messages to standard error. `raft help COMMAND` and `raft man` print the " +
-        "same text as this page. `raft help exit-codes` lists the exit codes. For environment " +
+        "same text as this page, with more examples. `raft help exit-codes` lists the exit codes. " +
+        "For environment " +
         "variables, the `--config` file and units, see [Configuration](configuration.md).",
     ),
     table(
@@ -74,16 +124,20 @@ export async function cliPage(): Promise<string[]> {
       `### ${title}`,
       table(["Command", "Purpose"], rows.map(([name, text]) => [commandLink(name), inline(text)])),
     ]),
-    "## Global flags",
+    "## Common flags",
+    "### Global flags",
     paragraph(
       "Every command accepts these flags, before or after the command name. A flag that is " +
         "followed by another flag instead of its value is an error (exit code 2). To pass such " +
         "a word as the value, write `--flag=VALUE`.",
     ),
-    fieldTable(visibleFields(globalSettings)),
+    fieldTable(globalFlags),
+    "### Flags of several commands",
+    "Each command names those that it accepts.",
+    fieldTable([...sharedFlags.values()]),
     ...chapters.flatMap(({ title, commands }) => [
       `## ${title}`,
-      ...commands.flatMap(commandBlocks),
+      ...commands.flatMap((command) => commandBlocks(command, common)),
     ]),
   ];
 }

@@ -6,15 +6,15 @@
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { type SettingField, visibleFields } from "../../src/core/config/settings.ts";
+import { visibleFields } from "../../src/core/config/settings.ts";
 import { CREDENTIAL_VARIABLES } from "../../src/core/config/store_settings.ts";
-import { codeBlock, table } from "./markdown.ts";
-import { settingTable } from "./setting_tables.ts";
+import { codeBlock, paragraph, table } from "./markdown.ts";
 
 const EXAMPLE_FILE = `{
   "id": 1,
   "cluster": "prod",
   "data": "/var/lib/raft",
+  "secretFile": "/etc/raft/secret",
   "peers": ["1=10.0.0.1:7238", "2=10.0.0.2:7238", "3=10.0.0.3:7238"],
   "endpoints": ["10.0.0.1:7238", "10.0.0.2:7238", "10.0.0.3:7238"],
   "http": "127.0.0.1:9238",
@@ -24,9 +24,9 @@ const EXAMPLE_FILE = `{
 
 const INTRODUCTION = `# Configuration reference
 
-You can configure a node or a client with flags, environment variables or a JSON file. This page
-lists the variable and the file key of each setting. The [CLI reference](cli.md) has the descriptions
-and the defaults.
+You can configure a node or a client with flags, environment variables or a JSON file. The
+settings are the [flags of \`raft start\`](cli.md#raft-start) and the
+[global flags](cli.md#global-flags).
 
 ## Precedence
 
@@ -114,28 +114,34 @@ const UNITS: readonly (readonly string[])[] = [
   ["Path (`DIR`, `FILE`)", "A leading `~/` means the home directory", "`~/raft-data`"],
 ];
 
-/** Omits `--config`, which has its own section, and the settings that exist only as flags. */
-function isListed({ key, environment, isConfigurable }: SettingField): boolean {
-  return key !== "config" && (environment !== null || isConfigurable === true);
+/** The flags that have neither a variable nor a file key. `--config` has its own section. */
+async function flagsWithoutSetting(): Promise<string[]> {
+  const start = await catalogue.find(({ name }) => name === "start")!.load();
+  const nodeFields = flagSections(start).flatMap(({ fields }) => fields);
+  return [...nodeFields, ...visibleFields(globalSettings)]
+    .filter(({ key, environment }) => key !== "config" && environment === null)
+    .map(({ flag }) => `--${flag}`);
+}
+
+function codeList(names: readonly string[]): string {
+  return names.map((name) => `\`${name}\``).join(", ");
 }
 
 export async function configurationPage(): Promise<string[]> {
-  const start = await catalogue.find(({ name }) => name === "start")!.load();
-  const nodeFields = flagSections(start).flatMap(({ fields }) => fields);
-  const credentials = CREDENTIAL_VARIABLES.map((name) => `- \`${name}\``).join("\n");
   return [
     INTRODUCTION,
+    "## Names of variables and file keys",
+    paragraph(
+      "A variable is `RAFT_` and the flag's name in upper case, with underscores. A file key is " +
+        "the flag's name in camel case. For example, `--sql-max-size` has the variable " +
+        "`RAFT_SQL_MAX_SIZE` and the key `sqlMaxSize`.",
+    ),
+    paragraph(`These flags have no variable or key: ${codeList(await flagsWithoutSetting())}.`),
+    paragraph(
+      "These variables hold the cluster's secret and the [S3 credentials](backups.md#credentials), " +
+        `and have no flag or key: ${codeList(CREDENTIAL_VARIABLES)}.`,
+    ),
     "## Units and value formats",
     table(["Type", "Format", "Examples"], UNITS),
-    "## Node settings",
-    "These settings apply to [`raft start`](cli.md#raft-start).",
-    settingTable(nodeFields.filter(isListed)),
-    "## Global settings",
-    "Every command accepts these [global flags](cli.md#global-flags).",
-    settingTable(visibleFields(globalSettings).filter(isListed)),
-    "## S3 credentials",
-    "Credentials have no flag or file key. Put them in the file that `--s3-credentials` names, " +
-    "or set\nthese variables. The session token is needed only for temporary credentials.",
-    credentials,
   ];
 }

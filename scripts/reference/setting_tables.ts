@@ -1,5 +1,5 @@
 /**
- * The tables of flags and settings in the reference.
+ * The tables of flags and arguments in the CLI reference.
  *
  * @module
  */
@@ -26,17 +26,5 @@ export function fieldTable(
     fields.map((field) =>
       [`\`${labelOf(field)}\``, inline(field.summary), defaultOf(field)].slice(0, columns)
     ),
-  );
-}
-
-/** Settings with their variables and file keys, for the configuration reference. */
-export function settingTable(fields: readonly SettingField[]): string {
-  return table(
-    ["Flag", "Variable", "File key"],
-    fields.map((field) => [
-      `\`${flagLabel(field)}\``,
-      field.environment === null ? "flag only" : `\`${field.environment}\``,
-      field.isConfigurable ? `\`${field.fileKey}\`` : "flag only",
-    ]),
   );
 }

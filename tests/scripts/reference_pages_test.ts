@@ -4,6 +4,8 @@ import { describe, it } from "node:test";
 import { inline } from "../../scripts/reference/markdown.ts";
 import { REFERENCE_FOLDER, referencePages } from "../../scripts/reference/reference_pages.ts";
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
+import { shownFlags } from "../../src/tools/cli/line/flag_sections.ts";
+import { loadCommands } from "../../src/tools/cli/line/help.ts";
 import {
   checkConfigurationFile,
   parseConfigurationFile,
@@ -20,13 +22,25 @@ describe("the generated reference", () => {
     }
   });
 
-  it("has a heading for every command and a row for every setting", () => {
-    for (const { name } of catalogue) {
-      assert.ok(pages["cli.md"]!.includes(`\n### raft ${name}\n`), name);
+  it("names every flag in the section of its command", async () => {
+    const sections = pages["cli.md"]!.split("\n### raft ");
+    for (const command of await loadCommands(catalogue)) {
+      const section = sections.find((text) => text.startsWith(`${command.name}\n`)) ?? "";
+      assert.notEqual(section, "", command.name);
+      for (const { flag } of shownFlags(command)) {
+        assert.match(
+          section,
+          new RegExp(`^(\\| |\\[Common flags\\][^|]*)\`(-\\w, )?--${flag}[ \`]`, "m"),
+        );
+      }
     }
-    for (const { environment, fileKey } of configurableFields()) {
-      const cells = `| \`${environment}\` | \`${fileKey}\` |`;
-      assert.ok(pages["configuration.md"]!.includes(cells), fileKey);
+  });
+
+  it("gives a rule that names the variable and the file key of every setting", () => {
+    for (const { flag, environment, fileKey } of configurableFields()) {
+      assert.ok(pages["cli.md"]!.includes(`--${flag}`), flag);
+      assert.equal(environment, `RAFT_${flag.toUpperCase().replaceAll("-", "_")}`);
+      assert.equal(fileKey.replace(/[A-Z]/g, "-$&").toLowerCase(), flag);
     }
   });
 

@@ -123,9 +123,8 @@ async function updateAccessRules(
 export const accessList = declareCommand({
   name: "access ls",
   summary: "List the access rules for keys and SQL",
-  description: "Without rules, every client has full access, unless its certificate has the " +
-    "reader or writer role. With rules, clients can do only what a rule allows. Operators " +
-    "always have full access.",
+  description: "Without rules, a client can do everything that its role allows. With rules, " +
+    "clients can do only what a rule allows. Operators always have full access.",
   examples: {
     "raft access ls": "list all rules",
     "raft access ls -o json": "list all rules as JSON",
