@@ -3,7 +3,6 @@
  * in this checkout, and in plain JavaScript. Each of the three runs in its own process, without a
  * cluster, and they take turns.
  */
-import { REQUIRED_ALIASES } from "../build/bundler_aliases.ts";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,6 +12,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { build } from "esbuild";
+import { REQUIRED_ALIASES } from "../build/bundler_aliases.ts";
 
 const USAGE = `Usage: npx bun scripts/bench/measure_typed_scans.ts --old CHECKOUT [OPTIONS]
   --runtime COMMAND  runs the queries, such as "node" or "deno run -A" (default: this Bun)
