@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { HAS_NUL } from "../../base/decode_text.ts";
 import { IMPORT_LINE_BYTES_MAX } from "../../base/limits.ts";
 import { escapeBytes } from "../../base/runtime/escaped_text.ts";
 import { formatSize } from "../../core/config/units.ts";
@@ -22,12 +23,15 @@ function notTextError(reason: string, line: number): UsageError {
  */
 export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   const utf8 = markedToUtf8(chunks, notTextError);
+  let isFirst = true;
   for await (const bytes of splitLines(utf8, IMPORT_LINE_BYTES_MAX)) {
     if (bytes.length > IMPORT_LINE_BYTES_MAX && bytes.at(-1) !== LINE_END) {
       throw new UsageError(`An input line is longer than ${formatSize(IMPORT_LINE_BYTES_MAX)}`, {
         fix: ["check that the input is text, and not a binary file"],
       });
     }
+    if (isFirst && bytes.subarray(0, 2).includes(0)) throw notTextError(HAS_NUL, 1);
+    isFirst = false;
     yield escapeBytes(bytes).replace(/\r?\n?$/, "");
   }
 }

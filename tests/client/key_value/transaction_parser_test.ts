@@ -104,6 +104,10 @@ describe("parseTransactionJson", () => {
     assert.throws(() => parseTransaction(bytes), { code: "invalid_request" });
   });
 
+  it("makes raft txn reject CR line endings that would turn its steps into a comment", async () => {
+    assert.deepEqual(await runTxn(encoder.encode("# a\rthen put a 1\r")), { exit: 2, sent: [] });
+  });
+
   it("makes raft txn and the HTTP API reject truncated UTF-16 and excessive nesting", async () => {
     const inputs = [
       [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d), "invalid_request"],

@@ -23,10 +23,12 @@ describe("readLines", () => {
     }
   });
 
-  it("reads UTF-16 with a byte order mark, and rejects it if it is truncated", async () => {
+  it("reads UTF-16 with a byte order mark, and rejects it if truncated or unmarked", async () => {
     const utf16 = Uint8Array.of(0xff, 0xfe, 0xe9, 0, 0x0a, 0, 0x61, 0);
     assert.deepEqual(await linesOf([utf16]), ["é", "a"]);
-    await assert.rejects(linesOf([utf16.subarray(0, -1)]), { name: "UsageError" });
+    for (const bytes of [utf16.subarray(0, -1), utf16.subarray(2)]) {
+      await assert.rejects(linesOf([bytes]), { name: "UsageError" });
+    }
   });
 
   it("rejects an endless line, such as from /dev/zero", async () => {

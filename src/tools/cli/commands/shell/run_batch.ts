@@ -104,14 +104,18 @@ const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "
  * - Inside double quotes, `\n`, `\t`, `\r` and `\0` stand for control characters.
  * - `#` at the start of an argument begins a comment.
  *
- * @throws {UsageError} If a quote is not closed, or the line ends with a backslash.
+ * @throws {UsageError} If a quote is not closed, the line ends with a backslash, or a comment
+ * hides further lines.
  */
 export function readWords(line: string): Word[] {
   const words: Word[] = [];
   const characters = line[Symbol.iterator]();
   let word: Word | null = null;
   for (const character of characters) {
-    if (character === "#" && word === null) break;
+    if (character === "#" && word === null) {
+      checkComment([...characters].join(""));
+      break;
+    }
     if (character === " " || character === "\t") {
       if (word !== null) words.push(word);
       word = null;
@@ -129,6 +133,15 @@ export function readWords(line: string): Word[] {
 /** Like {@linkcode readWords}, but returns only the texts. */
 export function splitWords(line: string): string[] {
   return readWords(line).map(({ text }) => text);
+}
+
+/** Throws if a comment hides further lines, which would otherwise be skipped silently. */
+export function checkComment(comment: string): void {
+  if (!comment.trimEnd().includes("\r")) return;
+  throw new UsageError(
+    "The rest of the input would be read as a comment, because the lines end with CR instead of LF",
+    { fix: ["save the script with LF or CRLF line endings"] },
+  );
 }
 
 function readEscaped(characters: Iterator<string>): string {

@@ -36,7 +36,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { readFlags } from "../../line/parser.ts";
-import { readWords, type Word } from "../shell/run_batch.ts";
+import { checkComment, readWords, type Word } from "../shell/run_batch.ts";
 import { splitCompare, splitStep } from "./etcdctl_tokens.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 
@@ -59,7 +59,7 @@ export function parseTransactionText(text: string): Transaction {
     try {
       const content = line.trim();
       if (content === "") part += 1;
-      else if (content.startsWith("#")) continue;
+      else if (content.startsWith("#")) checkComment(content);
       else if (isNative) addLine(parts, readWords(line));
       else addEtcdctlLine(parts, part, content);
     } catch (error) {

@@ -19,6 +19,11 @@ describe("raft shell with piped input", () => {
     assert.equal(exit, 0);
   });
 
+  it("rejects CR line endings that would turn commands into a comment", async () => {
+    const { output, exit } = await shell("put a 1 # first\rput b 2\r");
+    assert.deepEqual({ output, exit }, { output: "", exit: 2 });
+  });
+
   it("stops at the first error and exits with its code", async () => {
     const { output, errors, exit } = await shell("get nope\nput a 1\n");
     assert.equal(output, "");
