@@ -1,11 +1,12 @@
 /**
- * Reads the lines of a script or of standard input as text.
+ * Reads the lines of a script or of standard input as text, and asks for confirmations.
  *
  * @module
  */
 import { HAS_NUL } from "../../base/decode_text.ts";
 import { IMPORT_LINE_BYTES_MAX } from "../../base/limits.ts";
 import { escapeBytes } from "../../base/runtime/escaped_text.ts";
+import type { HostProcess } from "../../base/runtime/process.ts";
 import { formatSize } from "../../core/config/units.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { markedToUtf8 } from "./decode_chunks.ts";
@@ -41,4 +42,14 @@ export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<s
   const lines: string[] = [];
   for await (const line of readLines(chunks)) lines.push(line);
   return lines;
+}
+
+export async function askYesNo(
+  { standardInput, standardError }: HostProcess,
+  question: string,
+): Promise<boolean> {
+  await standardError.write(`${question} [y/N] `);
+  for await (const line of readLines(standardInput.chunks())) return /^\s*y(es)?\s*$/i.test(line);
+  await standardError.write("\n");
+  return false;
 }

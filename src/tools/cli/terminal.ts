@@ -1,11 +1,9 @@
 /**
- * Helpers for stop signals, confirmation prompts and standard input.
+ * Helpers for stop signals and standard input.
  *
  * @module
  */
 import { joinBytes } from "../../base/bytes.ts";
-import { IMPORT_LINE_BYTES_MAX } from "../../base/limits.ts";
-import { toText } from "../../base/runtime/escaped_text.ts";
 import type { HostProcess, SignalName } from "../../base/runtime/process.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import type { CommandContext } from "./command.ts";
@@ -47,18 +45,6 @@ export function onStopSignals(
 /** Returns 128 plus the signal number, by convention. */
 export function signalExitCode(signal: SignalName): number {
   return signal === "SIGTERM" ? 143 : signal === "SIGHUP" ? 129 : 130;
-}
-
-export async function askYesNo(
-  { standardInput, standardError }: HostProcess,
-  question: string,
-): Promise<boolean> {
-  await standardError.write(`${question} [y/N] `);
-  for await (const line of splitLines(standardInput.chunks(), IMPORT_LINE_BYTES_MAX)) {
-    return /^\s*y(es)?\s*$/i.test(toText(line) ?? "");
-  }
-  await standardError.write("\n");
-  return false;
 }
 
 /**

@@ -15,9 +15,9 @@ import { readOptions } from "../key_value_requests.ts";
 import { isSqlRule, SQL_RULE_PREFIX } from "../../../client/key_value/sql_rule.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { clusterLabel } from "../cluster/cluster_label.ts";
-import { askYesNo } from "../terminal.ts";
 import { fetchMembership } from "../cluster/member_change.ts";
 import { padToWidth, widestOf } from "../format/text_width.ts";
+import { askYesNo } from "../read_lines.ts";
 
 const NAME = {
   placeholder: "NAME",

@@ -7,7 +7,7 @@
 import { clusterLabel } from "../cluster/cluster_label.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { askYesNo } from "../terminal.ts";
+import { askYesNo } from "../read_lines.ts";
 
 export function emptyPrefixError(): CommandFailure {
   return new CommandFailure("nothing was deleted", {
