@@ -7,7 +7,7 @@
 import { InvalidRequestError } from "./errors.ts";
 import { orElse } from "./or_else.ts";
 
-const BYTE_ORDER_MARKS = [
+export const BYTE_ORDER_MARKS: readonly { encoding: string; mark: readonly number[] }[] = [
   { encoding: "utf-8", mark: [0xef, 0xbb, 0xbf] },
   { encoding: "utf-16le", mark: [0xff, 0xfe] },
   { encoding: "utf-16be", mark: [0xfe, 0xff] },
@@ -32,13 +32,6 @@ export class EncodingError extends InvalidRequestError {
 export function markedEncoding(bytes: Uint8Array): string | undefined {
   return BYTE_ORDER_MARKS.find(({ mark }) => mark.every((byte, at) => byte === bytes[at]))
     ?.encoding;
-}
-
-/** True if only further bytes can show whether the input starts with a byte order mark. */
-export function isPartialMark(bytes: Uint8Array): boolean {
-  return BYTE_ORDER_MARKS.some(({ mark }) =>
-    bytes.length < mark.length && bytes.every((byte, at) => byte === mark[at])
-  );
 }
 
 /** Returns a decoder that throws on invalid bytes. A byte order mark overrides `encoding`. */

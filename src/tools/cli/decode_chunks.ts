@@ -5,9 +5,9 @@
  */
 import { joinBytes } from "../../base/bytes.ts";
 import {
+  BYTE_ORDER_MARKS,
   HAS_NUL,
   invalidIn,
-  isPartialMark,
   markedEncoding,
   strictDecoder,
 } from "../../base/decode_text.ts";
@@ -30,6 +30,13 @@ export function countLineBreaks(text: string): number {
   let count = 0;
   while (LINE_BREAK.test(text)) count += 1;
   return count;
+}
+
+/** True if only further bytes can show whether the input starts with a byte order mark. */
+function isPartialMark(bytes: Uint8Array): boolean {
+  return BYTE_ORDER_MARKS.some(({ mark }) =>
+    bytes.length < mark.length && bytes.every((byte, at) => byte === mark[at])
+  );
 }
 
 /** Reads until it is certain whether the input has a byte order mark. `all` is the whole input. */
