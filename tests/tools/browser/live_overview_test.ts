@@ -118,13 +118,14 @@ describeInBrowser("the overview", (test) => {
     await headline("This node is starting");
     await screenshot(page, "starting");
     const restartMs = Date.now();
+    const election = `became leader, term ${cluster.nodes[1]!.status().term}`;
     await cluster.startNode(0);
     await headline("Healthy");
     const events = page.getByRole("region", { name: "Events" });
     await events.getByText(/node 1 follows node 2|node 2 became leader/).first().waitFor();
     await screenshot(page, "restarted");
     for (
-      const time of await events.locator("li", { hasText: "became leader" }).locator("time").all()
+      const time of await events.locator("li", { hasText: election }).locator("time").all()
     ) {
       assert.ok(Date.parse((await time.getAttribute("datetime"))!) < restartMs);
     }
