@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { TRANSACTION_RESULT_BYTES_MAX } from "../../base/limits.ts";
 import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
 import type { KvOperation } from "../../core/wire/messages/kv_messages.ts";
 import { decodeKvCommand, isKvTransaction } from "../../core/wire/messages/kv_request_decoder.ts";
@@ -13,7 +14,8 @@ import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 export function expectedResultBytes(table: KeyValueTable, bytes: Uint8Array): number {
   if (!table.hasLargeEntries || !isKvTransaction(bytes)) return 0;
   const command = tryDecode(() => decodeKvCommand(bytes));
-  return command?.type === "transaction" ? readBytes(table, command) : 0;
+  if (command?.type !== "transaction") return 0;
+  return Math.min(readBytes(table, command), TRANSACTION_RESULT_BYTES_MAX);
 }
 
 function readBytes(table: KeyValueTable, step: KvOperation): number {

@@ -170,6 +170,18 @@ describe("A leader near its memory limit", () => {
     assert.equal((await world.settle(read)).succeeded, true);
   });
 
+  it("needs memory only for the part of a result that a transaction can return", async () => {
+    const { world, store, put } = await MemoryWorld.open();
+    await put("large");
+    const gets = Array.from({ length: 40 }, () => ({ get: "large" }));
+    const result = await world.settle(store.transaction({
+      compare: [{ key: "large", exists: true }],
+      then: [{ delete: "large" }],
+      else: gets,
+    }));
+    assert.equal(result.succeeded, true);
+  });
+
   it("collects the garbage of large results on a follower", async () => {
     const { world, leader, store, put } = await MemoryWorld.open(3);
     await put("large");
