@@ -292,8 +292,8 @@ export class Connection {
     } finally {
       // A failed statement is never reused, because Node 24 would throw its error once more.
       if (cached !== undefined) {
-        if (!hasSucceeded) cache!.evict(sql, cached);
-      } else if (cache !== null && hasSucceeded) cache.add(sql, prepared);
+        if (!hasSucceeded) cache!.evict(sql);
+      } else if (cache !== null && hasSucceeded) cache.add(sql, prepared, boundBytes);
       else discardStatement(sql, prepared, boundBytes);
     }
   }

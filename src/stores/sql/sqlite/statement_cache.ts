@@ -12,36 +12,45 @@ const SHRUNK_BYTES_MAX = CACHE_BYTES_MAX / 16;
 
 const estimateBytes = (sql: string): number => 4_096 + 32 * sql.length;
 
+interface CachedStatement {
+  readonly prepared: NativeStatement;
+  /** The size of the first arguments. It stands for the last ones, which the statement retains. */
+  readonly boundBytes: number;
+}
+
 export class StatementCache {
-  readonly #statements = new Map<string, NativeStatement>();
+  readonly #statements = new Map<string, CachedStatement>();
   #bytes = 0;
 
   get(sql: string): NativeStatement | undefined {
-    return this.#statements.get(sql);
+    return this.#statements.get(sql)?.prepared;
   }
 
-  add(sql: string, prepared: NativeStatement): void {
+  add(sql: string, prepared: NativeStatement, boundBytes: number): void {
     this.shrink(CACHE_BYTES_MAX);
     // A substring would keep its whole script in memory.
-    this.#statements.set(JSON.parse(JSON.stringify(sql)), prepared);
+    this.#statements.set(JSON.parse(JSON.stringify(sql)), { prepared, boundBytes });
     this.#bytes += estimateBytes(sql);
   }
 
-  evict(sql: string, prepared: NativeStatement): void {
+  evict(sql: string): void {
+    const cached = this.#statements.get(sql);
+    // A nested statement may already have displaced it.
+    if (cached === undefined) return;
     this.#statements.delete(sql);
     this.#bytes -= estimateBytes(sql);
-    discardStatement(sql, prepared, 0);
+    discardStatement(sql, cached.prepared, cached.boundBytes);
   }
 
   shrink(bytesMax: number = SHRUNK_BYTES_MAX): void {
-    for (const [sql, prepared] of this.#statements) {
+    for (const sql of this.#statements.keys()) {
       if (this.#bytes <= bytesMax) return;
-      this.evict(sql, prepared);
+      this.evict(sql);
     }
   }
 
   close(): void {
-    for (const prepared of this.#statements.values()) prepared.close?.();
+    for (const { prepared } of this.#statements.values()) prepared.close?.();
   }
 }
 
