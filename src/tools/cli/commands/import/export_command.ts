@@ -17,13 +17,22 @@ import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import type { SourceOptions } from "../backup/export_source.ts";
 import { sourceSettings } from "../backup/source_settings.ts";
 
-/** Loads the code for snapshots and backups on demand, because it takes longer than a small export. */
+let snapshotCode: Promise<typeof import("./export_snapshot.ts")> | undefined;
+
+/**
+ * Loads the code for snapshots and backups, which takes longer than a small export. A simulation
+ * calls this in advance, because its clock does not wait for an import.
+ */
+export function loadSnapshotCode(): Promise<typeof import("./export_snapshot.ts")> {
+  return snapshotCode ??= import("./export_snapshot.ts");
+}
+
 async function printSnapshot(
   context: CommandContext,
   values: SourceOptions,
   selection: SnapshotSelection,
 ): Promise<CommandResult> {
-  const { exportSnapshot } = await import("./export_snapshot.ts");
+  const { exportSnapshot } = await loadSnapshotCode();
   return await exportSnapshot(context, values, selection);
 }
 
