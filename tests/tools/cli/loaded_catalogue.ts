@@ -1,6 +1,6 @@
 /** All commands, preloaded, because a simulation does not wait for a dynamic import. */
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
-import { loadSnapshotCode } from "../../../src/tools/cli/commands/import/export_command.ts";
+import { loadSnapshotCode } from "../../../src/tools/cli/commands/import/load_snapshot_code.ts";
 import type { Catalogue } from "../../../src/tools/cli/command.ts";
 
 await loadSnapshotCode();

@@ -10,22 +10,13 @@ import type { ExportedItem } from "../../../../stores/key_value/export_key_value
 import type { ExportPage } from "./export_pages.ts";
 import { exportPrefix } from "./export_prefix.ts";
 import type { SnapshotSelection } from "./export_snapshot.ts";
+import { loadSnapshotCode } from "./load_snapshot_code.ts";
 import { printExportedKeys } from "./print_exported_keys.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import type { SourceOptions } from "../backup/export_source.ts";
 import { sourceSettings } from "../backup/source_settings.ts";
-
-let snapshotCode: Promise<typeof import("./export_snapshot.ts")> | undefined;
-
-/**
- * Loads the code for snapshots and backups, which takes longer than a small export. A simulation
- * calls this in advance, because its clock does not wait for an import.
- */
-export function loadSnapshotCode(): Promise<typeof import("./export_snapshot.ts")> {
-  return snapshotCode ??= import("./export_snapshot.ts");
-}
 
 async function printSnapshot(
   context: CommandContext,
