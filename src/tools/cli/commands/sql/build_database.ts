@@ -47,7 +47,7 @@ export async function buildDatabase(
   try {
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF");
     allowVectorIndexes(database);
-    for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
+    for await (const statements of readStatements(script, { lengthMax: STATEMENT_LENGTH_MAX })) {
       for (const statement of statements) {
         try {
           runStatement(database, statement, { query, extensions });

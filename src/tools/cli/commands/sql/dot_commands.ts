@@ -120,7 +120,7 @@ export async function* expandReads(
       const [path, extra] = argumentsOf(statement);
       if (!path || extra !== undefined) throw misuse(statement, "FILE", "quote a name with spaces");
       if (openFiles.includes(path)) throw misuse(statement, "FILE", "a file cannot read itself");
-      const script = readStatements(context.host.files.chunks(path));
+      const script = readStatements(context.host.files.chunks(path), { file: path });
       yield* expandReads(context, script, [...openFiles, path]);
     }
     yield pending;

@@ -101,19 +101,25 @@ function checkLastComment(sql: string): void {
   );
 }
 
-function notTextError(reason: string, line: number): UsageError {
-  return new UsageError(`line ${line}: The input ${reason}`, {
+function notTextError(reason: string, line: number, file: string | undefined): UsageError {
+  const ofFile = file === undefined ? "" : ` of ${file}`;
+  return new UsageError(`line ${line}${ofFile}: The input ${reason}`, {
     fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
   });
 }
 
-/** Yields the statements of each chunk without waiting for more input. */
+/** Yields the statements of each chunk without waiting for more input. `file` is for messages. */
 export async function* readStatements(
   chunks: AsyncIterable<Uint8Array>,
-  lengthMax: number = SQL_REQUEST_BYTES_MAX,
+  { lengthMax = SQL_REQUEST_BYTES_MAX, file }: {
+    readonly lengthMax?: number;
+    readonly file?: string;
+  } = {},
 ): AsyncGenerator<Statement[], void> {
   const reader = new StatementReader();
-  const texts = decodeChunks(chunks, { refuse: notTextError });
+  const texts = decodeChunks(chunks, {
+    refuse: (reason, line) => notTextError(reason, line, file),
+  });
   for await (const text of texts) yield reader.push(text, { lengthMax });
   yield reader.push("", { isEnd: true, lengthMax });
 }

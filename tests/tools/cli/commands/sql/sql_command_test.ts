@@ -773,6 +773,8 @@ describe("the output of raft sql", () => {
       "1\n2\n",
     );
     assert.match((await bench.run(["sql", `.read ${outer}`])).errors, /line 1 of \S*inner:/);
+    fs.writeFileSync(inner, "\nSELECT 'é';", "latin1");
+    assert.match((await bench.run(["sql", `.read ${outer}`])).errors, /line 2 of \S*inner:/);
     fs.writeFileSync(inner, `.read ${outer}`);
     assert.deepEqual(await bench.failure(`.read ${outer}`), [ExitCode.usage]);
   });
