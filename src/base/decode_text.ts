@@ -61,9 +61,9 @@ export function decodeText(content: Uint8Array, source: string): string {
 }
 
 /**
- * Decodes a file in which the caller only searches for ASCII, such as a PEM block. Other data may
- * surround that block (RFC 7468), so invalid bytes become U+FFFD, which matches no search.
+ * Decodes a file whose format tolerates invalid bytes, which become U+FFFD. Any data may surround a
+ * PEM block (RFC 7468), and TypeScript accepts any bytes in the comments of `tsconfig.json`.
  */
-export function decodeForSearch(content: Uint8Array): string {
+export function decodeLeniently(content: Uint8Array): string {
   return new TextDecoder(markedEncoding(content)).decode(content);
 }

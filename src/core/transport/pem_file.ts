@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeForSearch } from "../../base/decode_text.ts";
+import { decodeLeniently } from "../../base/decode_text.ts";
 import { parseDerValues } from "../../base/der.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { toBase64 } from "../../base/runtime/base64.ts";
@@ -78,7 +78,7 @@ export function readPem(
     new InvalidRequestError(`Cannot use "${path}" as a ${wanted}: ${reason}`, {
       fix: [fix.replace("PATH", path)],
     });
-  const text = decodeForSearch(content);
+  const text = decodeLeniently(content);
   const parts = content[0] === DER_SEQUENCE ? [derToPemBlock(content)] : parsePemBlocks(text);
   const pattern = wanted === "certificate" ? CERTIFICATE : PRIVATE_KEY;
   const found = parts.filter(({ label, isEncrypted }) => pattern.test(label) && !isEncrypted);
@@ -113,7 +113,7 @@ export function readPem(
 
 /** True if the file ends inside a PEM block. `readPem` returns only the blocks before it. */
 export function isTruncated(content: Uint8Array): boolean {
-  const rest = decodeForSearch(content).split(/-----END [A-Z0-9 ]+-----/).at(-1)!;
+  const rest = decodeLeniently(content).split(/-----END [A-Z0-9 ]+-----/).at(-1)!;
   return rest.includes("-----BEGIN") || /(?:^|\n)-{1,5}[BEGI]*$/.test(rest);
 }
 

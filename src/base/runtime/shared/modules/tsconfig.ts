@@ -10,7 +10,7 @@ import { parse, type ParseError, printParseErrorCode } from "jsonc-parser";
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import nodeModule from "node:module";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
-import { decodeText } from "../../../decode_text.ts";
+import { decodeLeniently } from "../../../decode_text.ts";
 import { describeJsonFault } from "../../../json_fault.ts";
 import { orElse } from "../../../or_else.ts";
 
@@ -132,7 +132,7 @@ export class Tsconfig {
   #readJson(file: string): ConfigJson {
     let text = "{}";
     try {
-      text = decodeText(readFileSync(file), "it");
+      text = decodeLeniently(readFileSync(file));
       const errors: ParseError[] = [];
       const json: unknown = parse(text, errors, SYNTAX);
       if (errors[0] !== undefined) throw new SyntaxError(printParseErrorCode(errors[0].error));

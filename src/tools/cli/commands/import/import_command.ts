@@ -15,6 +15,7 @@ import {
   text,
 } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
+import { decodeLeniently } from "../../../../base/decode_text.ts";
 import { REVISION_ABOVE_MAX } from "../../../../base/limits.ts";
 import { prefixRange } from "../../../../client/key_value/key_range.ts";
 import { EtcdImport } from "./etcd_import.ts";
@@ -168,15 +169,16 @@ const importSettings = settings({
 type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
 
 async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
-  const read = async (path: string | undefined): Promise<string | undefined> =>
-    path === undefined ? undefined : await readTextFile(host.files, path);
+  const readPemText = async (path: string | undefined): Promise<string | undefined> =>
+    path === undefined ? undefined : decodeLeniently(await host.files.read(path));
   const { etcdUser: name, etcdPassword } = flags;
   if ((name === undefined) !== (etcdPassword === undefined)) {
     throw new UsageError("--etcd-user and --etcd-password must be used together");
   }
-  const [ca, certificate, key, password = ""] = await Promise.all(
-    [flags.etcdCa, flags.etcdCert, flags.etcdKey, etcdPassword].map(read),
+  const [ca, certificate, key] = await Promise.all(
+    [flags.etcdCa, flags.etcdCert, flags.etcdKey].map(readPemText),
   );
+  const password = etcdPassword === undefined ? "" : await readTextFile(host.files, etcdPassword);
   const isPlain = (ca ?? certificate ?? key) === undefined;
   const source = new EtcdSource({
     ...splitAddress(flags.fromEtcd!)!,

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeForSearch } from "../../../../base/decode_text.ts";
+import { decodeLeniently } from "../../../../base/decode_text.ts";
 import { TLS_FILE_BYTES_MAX } from "../../../../base/limits.ts";
 import { orElse } from "../../../../base/or_else.ts";
 import { fromBase64 } from "../../../../base/runtime/base64.ts";
@@ -82,7 +82,7 @@ function credentialFromFile(content: Uint8Array, source: string): RevokedCredent
       fix: ["to stop trusting a CA, remove it from ca.crt on all nodes and clients"],
     });
   }
-  const found = credentialFromText(decodeForSearch(content));
+  const found = credentialFromText(decodeLeniently(content));
   if (found !== null) return found;
   throw new CommandFailure(`Cannot find a complete certificate, token or id in ${source}`, {
     exit: ExitCode.badData,

@@ -28,6 +28,9 @@ const COMMENTED = `\ufeff{ // "a\r
 const CASES: Record<string, [files: Files, targets: string[], faultCount?: number]> = {
   "comments and trailing commas": [{ "tsconfig.json": COMMENTED }, ["src/a"]],
   "UTF-16": [{ "tsconfig.json": Buffer.from(COMMENTED, "utf16le") }, ["src/a"]],
+  "a comment that is not UTF-8": [{
+    "tsconfig.json": Buffer.from(`// Größe\n${JSON.stringify(alias("*"))}`, "latin1"),
+  }, ["a"]],
   "several targets": [{ "jsconfig.json": alias("x/*.ts", ".\\y\\*") }, ["x/a.ts", "y/a"]],
   "the nearest file": [{ "tsconfig.json": alias("*"), "src/tsconfig.json": "" }, []],
   "the longest prefix": [{

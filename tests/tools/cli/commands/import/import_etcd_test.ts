@@ -240,6 +240,21 @@ describe("raft import --from-etcd", () => {
     assert.equal((await runLine([...FROM, "--etcd-user", "root"], { host })).exit, 2);
   });
 
+  it("accepts a PEM file whose text before the block is not UTF-8", async () => {
+    const { host } = new FakeEtcd();
+    const block = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    host.files.contents.set("ca", Buffer.from(`friendlyName: Büro\n${block}`, "latin1"));
+    const { requestHttp } = host;
+    host.requestHttp = (options) => {
+      assert.ok(options.tls?.ca?.endsWith(block));
+      return requestHttp(options);
+    };
+    const { exit, errors } = await runLine([...FROM, "--prefix", "k2", "--etcd-ca", "ca"], {
+      host,
+    });
+    assert.equal(exit, 0, errors);
+  });
+
   it("reports how many keys were copied if etcd fails during the import", async () => {
     const { host } = new FakeEtcd();
     const { requestHttp } = host;
