@@ -69,6 +69,14 @@ describe("the key figures", () => {
     assert.equal(figuresOf(unscheduled)[3]!.value, "Unknown");
   });
 
+  it("advise --backup only on the page of a node, because other commands lack that flag", () => {
+    const { backup: _, ...view } = new MockCluster().view();
+    assert.match(figuresOf(view)[3]!.detail, /--backup/);
+    for (const command of ["dev", "demo"] as const) {
+      assert.doesNotMatch(figuresOf({ ...view, command })[3]!.detail, /--backup/);
+    }
+  });
+
   it("are unknown if the nodes are too old to report them", () => {
     const { backup: _, members, ...view } = new MockCluster().view();
     const old = members.map((member) => ({ ...member, activity: null }));

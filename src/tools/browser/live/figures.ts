@@ -128,7 +128,8 @@ function lastBackupFigure(view: LiveView): KeyFigure {
     return { title, tone, ...UNKNOWN };
   }
   if (backup === undefined) {
-    return { title, tone, value: "Not scheduled", detail: "Enable with --backup" };
+    const detail = view.command ? `raft ${view.command} takes no backups` : "Enable with --backup";
+    return { title, tone, value: "Not scheduled", detail };
   }
   const isLate = findHealthFinding(view, ["backup_late"]) !== undefined;
   return {
