@@ -296,7 +296,7 @@ describeInBrowser("the key browser", (test) => {
       `Waiting: process 10 on ${MARKUP}`,
       `Waiting: process 20 on ${MARKUP}`,
     ]);
-    for (const text of texts) assert.match(text, /since \d Feb \d\d:\d\d:00, token \d+/);
+    for (const text of texts) assert.match(text, /requested \d Feb \d\d:\d\d:00, token \d+/);
     await check(page, "lock_queue");
     await close();
     for (const lock of locks) await (await lock).release();

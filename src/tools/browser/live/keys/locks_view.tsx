@@ -83,7 +83,7 @@ function Queue({ queue, holders, waiters, expiresInMs }: LiveLock): JSX.Element 
         <li key={token}>
           {isHolder ? <b>Held by</b> : "Waiting:"} <Name text={name} />
           <small>
-            {sinceMs !== null && `since ${formatTimeOfDay(sinceMs)}, `}
+            {sinceMs !== null && `requested ${formatTimeOfDay(sinceMs)}, `}
             token {token}
             {at === 0 && `, lease expires in ${formatDuration(expiresInMs)}`}
           </small>
