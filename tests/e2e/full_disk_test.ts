@@ -120,7 +120,9 @@ describe("a full disk", () => {
     const { code, applied, message, why, fix } = errorOf(put);
     assert.deepEqual([code, applied], ["refused", "no"]);
     assert.match(message, /no space|have space/);
-    assert.ok(why.length > 0 && fix.some((line: string) => /free space/.test(line)), put.stderr);
+    // The full log refuses first. Shortly afterwards, the restriction of writes refuses instead.
+    const advisesSpace = (line: string) => /free space|remove other files/.test(line);
+    assert.ok(why.length > 0 && fix.some(advisesSpace), put.stderr);
     const read = await cluster.run(["get", acknowledged[0]!]);
     assert.equal(read.stdout, VALUE, "reads still work");
     assert.equal((await cluster.run(["get", "key"])).exit, 3, "it was not applied");
