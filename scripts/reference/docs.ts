@@ -140,7 +140,8 @@ function writePages(entries: readonly string[], page: Page): boolean {
   const text = `${opening}${more}${tables}${examples.join("")}*/\n${exported.join("")}`;
   writeFileSync(join(folder, "mod.ts"), text);
   // Stub out the dependencies, which need no documentation.
-  const imports = { "capnp-ts": "data:text/javascript,", "sorted-btree": "data:text/javascript," };
+  const stub = "data:text/javascript,";
+  const imports = { "capnp-ts": stub, "jsonc-parser": stub, "sorted-btree": stub };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
   const args = ["doc", "--html", "--no-npm", `--name=${page.name}`, `--output=${page.target}`];
   const ended = spawnSync("deno", [...args, "mod.ts"], { cwd: folder, encoding: "utf8" });
