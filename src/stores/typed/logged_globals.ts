@@ -1,5 +1,5 @@
 /**
- * Makes `Date`, `Math.random` and `crypto` return values from the log while a handler runs.
+ * Makes `Date`, `Temporal.Now`, `Math.random` and `crypto` return values from the log in a handler.
  *
  * The globals are replaced only during the synchronous call, so other code never sees the
  * replacements. If a handler keeps a replaced function, that function returns real values after the
@@ -8,6 +8,7 @@
  * @module
  */
 import { redirectCryptoModule } from "../../base/runtime/crypto_module.ts";
+import { replaceTemporalNow, restoreTemporalNow } from "./logged_temporal.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { copyContainers } from "./state/values.ts";
 
@@ -165,8 +166,10 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
   restoreGlobals = () => {
     if (prototype.constructor !== constructor) prototype.constructor = constructor;
     installGlobals(real, real, methods);
+    restoreTemporalNow();
   };
   installGlobals(logged, real, methods);
+  replaceTemporalNow();
   if (Date === logged.Date) prototype.constructor = logged.Date;
   current = values;
   pools = null;

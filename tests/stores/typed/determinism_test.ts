@@ -88,6 +88,50 @@ it("testStateMachine refuses a release that adds a field without a migration", a
   await emptied.deploy(defineStateMachine({ a: 0, b: 1 }, { versions: { oldest: 2, newest: 2 } }));
 });
 
+describe("Temporal.Now", () => {
+  const ZONE = "Asia/Tokyo";
+  const machine = defineStateMachine({}).command("read", (_, { now }) => ({
+    nowMs: now(),
+    values: [
+      Temporal.Now.instant(),
+      Temporal.Now.zonedDateTimeISO(ZONE),
+      Temporal.Now.plainDateTimeISO(ZONE),
+      Temporal.Now.plainDateISO(ZONE),
+      Temporal.Now.plainTimeISO(ZONE),
+      Temporal.Now.zonedDateTimeISO(),
+    ].map(String),
+  }));
+
+  it("returns the cluster's date in a handler", async () => {
+    const { nowMs, values } = await testStateMachine(machine).client.read();
+    const instant = Temporal.Instant.fromEpochMilliseconds(nowMs);
+    const zoned = instant.toZonedDateTimeISO(ZONE);
+    const local = instant.toZonedDateTimeISO(Temporal.Now.timeZoneId());
+    const plain = [zoned.toPlainDateTime(), zoned.toPlainDate(), zoned.toPlainTime()];
+    assert.deepEqual(values, [instant, zoned, ...plain, local].map(String));
+  });
+
+  it("is restored after a handler", async () => {
+    let inHandler: unknown;
+    const { instant } = Temporal.Now;
+    const spy = defineStateMachine({}).command(
+      "run",
+      () => void (inHandler = Temporal.Now.instant),
+    );
+    await testStateMachine(spy).client.run();
+    assert.notEqual(inHandler, instant);
+    assert.equal(Temporal.Now.instant, instant);
+  });
+
+  it("has values that the state refuses, instead of storing an empty object", async () => {
+    const store = defineStateMachine({ at: null as unknown })
+      .command("store", (state) => void (state.at = Temporal.Now.instant()));
+    const test = testStateMachine(store);
+    await assert.rejects(test.client.store(), { name: "HandlerError" });
+    assert.equal(test.state.at, null);
+  });
+});
+
 describe("node:crypto in a handler", () => {
   function resultOf(handler: () => unknown, format = 14): unknown {
     const definition = defineStateMachine({}).command("run", handler);
