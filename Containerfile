@@ -4,7 +4,7 @@
 # See docs/guides/docker-compose.md. A release has its own Containerfile, which needs no build step.
 ARG BASE=docker.io/library/debian:bookworm-slim
 
-FROM docker.io/library/node:22-bookworm-slim AS build
+FROM docker.io/library/node:26-bookworm-slim AS build
 WORKDIR /source
 # The dependencies have their own layer, so that a change of the source does not install them again.
 COPY package.json package-lock.json .npmrc ./

@@ -2,7 +2,7 @@
  * A counter that is replicated on three nodes. You can add to it on any node, and you can kill and
  * restart any one node without losing the total. It needs `npm install zod`.
  *
- * Usage: npx tsx counter.ts 1 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
+ * Usage: node counter.ts 1 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
  *
  * The first argument is the node id. Run the same command with the ids 2 and 3 in two more
  * terminals. Then type a number in any terminal to add it to the counter.

@@ -3,7 +3,7 @@
  * process dies during the run, another process repeats the run. The task must therefore be
  * idempotent.
  *
- * Usage: npm install node-cron; npx tsx cron.ts 127.0.0.1:7238
+ * Usage: npm install node-cron; node cron.ts 127.0.0.1:7238
  *
  * First start a cluster with `npx raft start --id 1 --bootstrap`. Then run this program in several
  * terminals.

@@ -2,7 +2,7 @@
  * Several clusters (multi-Raft) on three nodes, with one port for each node. Each cluster has its
  * own leader and log, so together they can handle more writes than a single cluster.
  *
- * Usage: npx tsx groups.ts 1 users,orders 127.0.0.1:7401 127.0.0.1:7402 127.0.0.1:7403
+ * Usage: node groups.ts 1 users,orders 127.0.0.1:7401 127.0.0.1:7402 127.0.0.1:7403
  *
  * The first argument is the node id. Run the same command with the ids 2 and 3 in two more
  * terminals. Then:

@@ -2,7 +2,7 @@
  * An HTTP service with a replicated key-value store. Each of its three processes embeds a node, so
  * any process can serve any request, and the service survives the failure of one process.
  *
- * Usage: npx tsx http_service.ts --id 1 --port 8001
+ * Usage: node http_service.ts --id 1 --port 8001
  *
  * In two more terminals, run it with `--id 2 --port 8002` and `--id 3 --port 8003`. Then:
  *

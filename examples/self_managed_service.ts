@@ -3,7 +3,7 @@
  * a lost instance, and restore their backup if all disks are lost. It needs `npm install zod`,
  * a folder `backups`, and on a network address the result of `raft secret new` in RAFT_SECRET.
  *
- *   HTTP=8001 LISTEN=127.0.0.1:7301 DATA=data/a npx tsx self_managed_service.ts
+ *   HTTP=8001 LISTEN=127.0.0.1:7301 DATA=data/a node self_managed_service.ts
  *
  * Run two more with their own HTTP port and DATA, and LISTEN on the ports 7302 and 7303. Then:
  *

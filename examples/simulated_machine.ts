@@ -4,7 +4,7 @@
  * seed determines. The program prints the failure, and then shows that the fixed state machine
  * passes.
  *
- * Usage: npx tsx simulated_machine.ts
+ * Usage: node simulated_machine.ts
  */
 import { defineStateMachine } from "raft";
 import { type Prng, simulateStateMachine, StateMachineSimulationError } from "raft/testing";

@@ -7,8 +7,8 @@
  * Usage: node scripts/bootstrap.mjs SCRIPT [ARGUMENT…]
  *   or:  node scripts/bootstrap.mjs deno [ARGUMENT…]    runs the pinned Deno instead
  *
- * This file is plain JavaScript because it runs first in a fresh clone, and Node 20 cannot run
- * TypeScript.
+ * This file is plain JavaScript because it also runs on an unsupported Node, to name the version
+ * that is required.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -98,6 +98,12 @@ function run(program, programArguments) {
   child.on("close", (code, signal) => {
     process.exitCode = code ?? 128 + (constants.signals[signal] ?? 0);
   });
+}
+
+const { engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+if (parseInt(process.versions.node) < parseInt(engines.node.replace(">=", ""))) {
+  console.error(`bootstrap: this project needs Node ${engines.node}, not ${process.versions.node}`);
+  process.exit(2);
 }
 
 const [script, ...scriptArguments] = process.argv.slice(2);

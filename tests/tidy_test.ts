@@ -67,11 +67,11 @@ const rules: Rule[] = [
     brokenBy: { path: "src/a.ts", text: "[1, 10, 9].sort();\n[1].sort((a, b) => a - b);\n" },
   },
   {
-    name: "the code uses only built-ins that Node 20 has",
+    name: "the code uses only built-ins that every supported runtime has",
     check: checkNewBuiltins,
     brokenBy: {
       path: "src/a.ts",
-      text: "new Map().values().map(f);\nObject.values({}).map(f);\n[...a.keys()].map(f);\n",
+      text: "new Map().getOrInsert(1, 2);\nnew Map().values().map(f);\n",
     },
   },
   {

@@ -34,6 +34,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       # The packages in the binary are development dependencies, so none may be omitted.
       - run: npm audit --include=dev

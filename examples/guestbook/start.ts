@@ -3,7 +3,7 @@
  * a job once per period, fences the job's writes, and updates browsers through a watch.
  *
  * In a clone, run `npm run example`. In a project that has the library, run `npm install` in this
- * folder, and then `bun start.ts`, or `npx tsx start.ts` on Node 22.16 or later.
+ * folder, and then `bun start.ts`, or `node start.ts`.
  *
  * Open two of the printed URLs, and write a message. Then end the leader's process with `kill -9`.
  * The other instances continue, and this program restarts the killed one.

@@ -1,7 +1,7 @@
 /**
  * Tests the reservations on virtual time, without a cluster.
  *
- * Usage: npx tsx --test reservations/machine_test.ts (or deno test -A, or bun test)
+ * Usage: node --test reservations/machine_test.ts (or deno test -A, or bun test)
  */
 import assert from "node:assert/strict";
 import { it } from "node:test";

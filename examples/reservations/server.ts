@@ -2,7 +2,7 @@
  * A reservation service with a live page. Each of its three processes embeds a node and can serve
  * any request. It needs `npm install zod`. Mails are printed, or posted to MAIL_URL if that is set.
  *
- * Usage: npx tsx reservations/server.ts --id 1 --port 8001 (or bun, or deno run -A)
+ * Usage: node reservations/server.ts --id 1 --port 8001 (or bun, or deno run -A)
  *
  * In two more terminals, run it with `--id 2 --port 8002` and `--id 3 --port 8003`. Then open
  * http://127.0.0.1:8001/. A request with a key is applied once, even if you repeat it on port 8002:

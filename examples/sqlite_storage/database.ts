@@ -1,9 +1,5 @@
-/**
- * A common SQLite interface for all supported runtimes. It uses the built-in SQLite module of Node
- * 22.5 or later, Deno or Bun. On older Node versions it uses a WebAssembly build, which needs no
- * compiler.
- */
-import { rmSync } from "node:fs";
+/** A small interface to the SQLite module that is built into Node, Deno and Bun. */
+import { DatabaseSync } from "node:sqlite";
 
 type Value = number | string | Uint8Array;
 
@@ -19,8 +15,8 @@ export interface Database {
  * Opens a database for exclusive use. The node's lock on the data directory guarantees that no
  * other process uses the file.
  */
-export async function openDatabase(path: string): Promise<Database> {
-  const database = await connect(path);
+export function openDatabase(path: string): Database {
+  const database = connect(path);
   // With these settings, a commit costs one fsync and returns only after the data is durable.
   for (const setting of ["locking_mode = EXCLUSIVE", "journal_mode = WAL", "synchronous = FULL"]) {
     database.all(`PRAGMA ${setting}`);
@@ -30,28 +26,11 @@ export async function openDatabase(path: string): Promise<Database> {
   return database;
 }
 
-async function connect(path: string): Promise<Database> {
-  // The module names are in variables so that TypeScript does not resolve them. A project usually
-  // has the type declarations of at most one of the two modules.
-  const [builtInName, packageName] = ["node:sqlite", "node-sqlite3-wasm"];
-  const builtIn = await import(builtInName).catch(() => null);
-  if (builtIn !== null) {
-    const database = new builtIn.DatabaseSync(path);
-    return {
-      run: (sql, ...values) => database.prepare(sql).run(...values),
-      all: (sql, ...values) => database.prepare(sql).all(...values),
-      close: () => database.close(),
-    };
-  }
-  const { default: { Database } } = await import(packageName).catch((cause) => {
-    throw new Error(`This runtime has no SQLite: npm install ${packageName}`, { cause });
-  });
-  // Remove the stale lock that remains if the previous process was killed.
-  rmSync(`${path}.lock`, { recursive: true, force: true });
-  const database = new Database(path);
+function connect(path: string): Database {
+  const database = new DatabaseSync(path);
   return {
-    run: (sql, ...values) => void database.run(sql, values),
-    all: (sql, ...values) => database.all(sql, values),
+    run: (sql, ...values) => void database.prepare(sql).run(...values),
+    all: <Row>(sql: string, ...values: Value[]) => database.prepare(sql).all(...values) as Row[],
     close: () => database.close(),
   };
 }

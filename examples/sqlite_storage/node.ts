@@ -2,9 +2,7 @@
  * A node that stores its data in one SQLite file, and increments a counter as fast as the disk
  * allows. After `kill -9` or a power failure, start it again and it continues from the last value.
  *
- * Usage: npx tsx sqlite_storage/node.ts [DATA_FOLDER]
- *
- * Node versions before 22.5 have no built-in SQLite. For those, run: npm install node-sqlite3-wasm
+ * Usage: node sqlite_storage/node.ts [DATA_FOLDER]
  */
 import process from "node:process";
 import { KeyValueClient, Raft } from "raft";

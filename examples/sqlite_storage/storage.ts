@@ -71,7 +71,7 @@ export class SqliteFile {
   }
 
   static async open(path: string): Promise<SqliteFile> {
-    const database = await openDatabase(path);
+    const database = openDatabase(path);
     for (const table of TABLES) database.run(`CREATE TABLE IF NOT EXISTS ${table}`);
     return new SqliteFile(database);
   }

@@ -1,7 +1,7 @@
 /**
  * Tests the stores in storage.ts with the storage contract tests from the `raft` package.
  *
- * Usage: npx tsx --test sqlite_storage/storage_test.ts (or deno test -A --no-check, or bun test)
+ * Usage: node --test sqlite_storage/storage_test.ts (or deno test -A --no-check, or bun test)
  */
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -53,7 +53,7 @@ async function bundle(contents: string, outfile: string): Promise<string> {
     alias: REQUIRED_ALIASES,
     platform: "node",
     format: "esm",
-    target: "node20",
+    target: "node26",
     external: ["bun", "bun:*"],
     nodePaths: [join(ROOT, "node_modules")],
     banner: {

@@ -78,7 +78,7 @@ async function start(runtime: string, contents: string, outfile: string): Promis
     alias: REQUIRED_ALIASES,
     platform: "node",
     format: "esm",
-    target: "node20",
+    target: "node26",
     external: ["bun", "bun:*"],
   });
   const [command, ...args] = runtime.split(" ");

@@ -11,9 +11,8 @@
  * The library is built as ES modules and as CommonJS. A process must load only one of the two, or
  * `instanceof` fails. Both `import` and `require` therefore resolve to "#built/" in package.json,
  * whose conditions depend only on the loader. Loaders that can require ES modules get ES modules:
- * Node from 20.19 and 22.12, bundlers, Bun and Deno. Older Node and Jest get CommonJS through the
- * "node-addons" condition. "node" would also match bundlers, which cannot put CommonJS into an ES
- * module bundle.
+ * Node, bundlers, Bun and Deno. Jest gets CommonJS through the "node-addons" condition. "node"
+ * would also match bundlers, which cannot put CommonJS into an ES module bundle.
  *
  * Dependencies are bundled, so the package has none. An installed capnp-ts would not work: it loads
  * tslib, which defines 31 globals, and `debug`, which loads Node's modules in a way that fails in
@@ -94,7 +93,8 @@ const common = {
   absWorkingDir: root,
   bundle: true,
   platform: "node",
-  target: "node20.15",
+  // The package also runs on older versions of Deno and Bun.
+  target: "es2024",
   metafile: true,
   alias: {
     // This leaves out the RPC code, which is unused.

@@ -17,13 +17,8 @@ interface AllowedSkip {
 
 const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   {
-    why: "Node 20 has no SQLite. The stage unit_node24 runs these tests.",
-    stage: /_node$/,
-    reason: /node:sqlite/,
-  },
-  {
     why: "The adapter for Bun runs only on Bun.",
-    stage: /_(?:node|node24|deno)$/,
+    stage: /_(?:node|deno)$/,
     file: /^tests\/base\/runtime\/bun\//,
   },
   {

@@ -8,7 +8,6 @@ import { bareStage } from "./bare_stage.ts";
 import { BUN_SETTINGS } from "./bun_settings.ts";
 import { endToEndStage, memoryLoadStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
-import { node24Stage } from "./node24_stage.ts";
 import { runCommand } from "./run_command.ts";
 import { testStage } from "./run_tests.ts";
 import { schemaStage } from "./schema_stage.ts";
@@ -110,7 +109,6 @@ export const stages: readonly Stage[] = [
   // disturb it.
   slowUnitStage,
   // The next four stages are long and often idle, so the remaining stages run beside them.
-  node24Stage,
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
   browserStage,

@@ -21,7 +21,7 @@ const testsOfCommandLine = /^tests\/tools\/cli\//;
 const testsOfRepository =
   /^tests\/(?:scripts\/|disk_space\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
 
-export const CONTRACT_TESTS: readonly string[] = [
+const CONTRACT_TESTS: readonly string[] = [
   "tests/stores/typed/write_hash_test.ts",
   "tests/toolchain_test.ts",
   "tests/base/runtime/real_runtime_test.ts",
@@ -81,7 +81,7 @@ export function contractStage(runtime: RuntimeName): Stage {
 }
 
 /** The unit test files that a runtime other than Bun can run, apart from the contract. */
-export function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
+function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
   return findUnitTests(root)
     .filter((file) => !CONTRACT_TESTS.includes(file) && !testsOfRepository.test(file))
     .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
@@ -155,7 +155,7 @@ function pureParts(context: StageContext, runtime: "node" | "deno", name: string
     }));
 }
 
-/** The type checker accepts functions that Node 20 lacks, so only tests on Node find their use. */
+/** The type checker accepts functions that Node lacks, so only tests on Node find their use. */
 export const pureSampleStage: Stage = {
   name: "pure_node",
   summary: "A fifth of the other unit tests, on node",

@@ -176,9 +176,8 @@ export class Session implements Proposer {
       );
     }
     if (signal?.aborted !== true) {
-      let wake = (): void => {};
-      const turn = new Promise<void>((resolve) => wake = resolve);
-      const waiter: Waiter = { wake, aborted: wake };
+      const { promise: turn, resolve: wake } = Promise.withResolvers<void>();
+      const waiter: Waiter = { wake, aborted: () => wake() };
       this.#waitingCommands.add(waiter);
       if (signal) aborts.add(signal, waiter);
       // Each waiter needs its own timer, because the commands ahead may have longer timeouts.

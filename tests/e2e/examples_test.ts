@@ -3,7 +3,7 @@
  * processes: one on Node, one on Deno and one on Bun.
  */
 import assert from "node:assert/strict";
-import { copyFileSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -15,27 +15,16 @@ import { Raft } from "../../src/server/library/raft.ts";
 import { sliceOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { compileForNode, copyExamples, createProject, runners } from "./kit/installed_package.ts";
+import { copyExamples, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 
 const project = await createProject();
 copyExamples(project.path);
 const limit = { timeout: TEST_TIMEOUT_MS };
 
-const services = [
-  "counter.ts",
-  "cron.ts",
-  "groups.ts",
-  "http_service.ts",
-  "reservations/server.ts",
-];
-const compiled = compileForNode(project.path, services);
-const PAGE = "reservations/page.html";
-copyFileSync(join(project.path, PAGE), join(compiled, PAGE));
-
 /** Returns the command for an example. The id selects the runtime. */
 function commandOf(id: number, example: string): readonly string[] {
-  if (id === 1) return ["node", join(compiled, example.replace(/ts$/, "js"))];
+  if (id === 1) return [...runners.Node, example];
   return [...runners[id === 2 ? "Deno" : "Bun"], example];
 }
 

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { ProtocolClient } from "../../examples/protocol_client/client.ts";
 import { WAIT_MAX_MS } from "./kit/eventually.ts";
-import { runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import type { TestNode } from "./kit/test_node.ts";
@@ -32,7 +31,16 @@ function killingProxy(node: TestNode, key: string): Server {
 describeCluster({ name: "the protocol_client example", isPlain: true }, (clusterIt) => {
   clusterIt("runs on Node, and finds the leader through a follower", async (cluster) => {
     const { address } = cluster.others(await cluster.leader())[0]!;
-    const command = [...runners.Node, "examples/protocol_client/main.ts", address, "a", "hello"];
+    // The generated code has enums, which Node cannot run without `tsx`.
+    const command = [
+      "node",
+      "--import",
+      "tsx",
+      "examples/protocol_client/main.ts",
+      address,
+      "a",
+      "hello",
+    ];
     const { ended, output } = new OwnProcess({ command });
     assert.equal((await ended).code, 0, Buffer.concat(output.stderr).toString());
     assert.match(Buffer.concat(output.stdout).toString(), /^Wrote revision \d+\nRead hello\n$/);

@@ -11,7 +11,7 @@ import { after, describe, it } from "node:test";
 import { verifyBackups } from "../../mod.ts";
 import { elapse, eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { compileForNode, copyExamples, createProject, runners } from "./kit/installed_package.ts";
+import { copyExamples, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 
 const EXAMPLE = "self_managed_service.ts";
@@ -21,8 +21,7 @@ const WRITE_PAUSE_MS = 10;
 
 const project = await createProject();
 copyExamples(project.path);
-const compiled = join(compileForNode(project.path, [EXAMPLE]), EXAMPLE.replace(/ts$/, "js"));
-const commands = [["node", compiled], [...runners.Deno, EXAMPLE], [...runners.Bun, EXAMPLE]];
+const commands = Object.values(runners).map((runner) => [...runner, EXAMPLE]);
 const ports = await findFreePorts(6);
 const addresses = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
 const destination = join(project.path, "backups");

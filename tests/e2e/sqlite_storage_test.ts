@@ -1,37 +1,30 @@
-/**
- * Runs the SQLite storage example against the installed package. Deno and Bun have SQLite built in.
- * Node 20 does not, so it uses a WebAssembly build.
- */
+/** Runs the SQLite storage example against the installed package. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { cpSync, existsSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { sliceOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
-import { compileForNode, createProject, runners } from "./kit/installed_package.ts";
+import { createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const project = await createProject();
 cpSync(join(root, "examples/sqlite_storage"), project.path, { recursive: true });
-const driver = "node_modules/node-sqlite3-wasm";
-symlinkSync(join(root, driver), join(project.path, driver));
-const compiled = compileForNode(project.path, ["node.ts", "storage_test.ts"]);
 
 const [deno] = runners.Deno;
 const [bun] = runners.Bun;
 const suites = [
-  { name: "Node", command: ["node", "--test", join(compiled, "storage_test.js")] },
+  { name: "Node", command: ["node", "--test", "storage_test.ts"] },
   { name: "Deno", command: [deno, "test", "-A", "--no-check", "storage_test.ts"] },
   { name: "Bun", command: [bun, "test", `--timeout=${TEST_TIMEOUT_MS}`, "./storage_test.ts"] },
 ];
 
-const node = { name: "Node", command: ["node", join(compiled, "node.js")] };
+const node = { name: "Node", command: [...runners.Node, "node.ts"] };
 const restarts = [
-  // A killed Node process leaves a stale lock, which must not block the next one.
   [node, node],
   [node, { name: "Deno", command: [...runners.Deno, "node.ts"] }],
   [{ name: "Bun", command: [...runners.Bun, "node.ts"] }, node],

@@ -30,7 +30,7 @@ function compile(file: string): string {
     packages: "external",
     platform: "node",
     format: "esm",
-    target: "node20",
+    target: "node26",
     keepNames: true,
     sourcemap: "inline",
     define: { "import.meta.url": JSON.stringify(pathToFileURL(file).href) },

@@ -21,9 +21,8 @@ describe("withStrictSkips", () => {
     }
   });
 
-  it("lets Node 20 skip SQL, but not Node 24", async () => {
-    assert.equal(await failuresOf("unit_node", { reason: "needs node:sqlite" }), 0);
-    assert.equal(await failuresOf("unit_node24", { reason: "needs node:sqlite" }), 1);
+  it("lets no runtime skip SQL", async () => {
+    assert.equal(await failuresOf("unit_node", { reason: "needs node:sqlite" }), 1);
   });
 
   it("lets only other runtimes skip the tests of Bun's adapter", async () => {
@@ -34,7 +33,7 @@ describe("withStrictSkips", () => {
 });
 
 describe("findSqliteTests", () => {
-  it("selects the tests that Node 20 skips, directly or through a helper", () => {
+  it("selects the tests that use real SQLite, directly or through a helper", () => {
     const texts: Record<string, string> = {
       "tests/kit.ts": 'export const skip = "needs node:sqlite";',
       "tests/a_test.ts": 'import { skip } from "./kit.ts";',

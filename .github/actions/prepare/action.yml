@@ -1,13 +1,12 @@
 name: Prepare the runner
-description: Installs Node 20 and grants the permissions that the end-to-end tests need
+description: Installs Node 26 and grants the permissions that the end-to-end tests need
 
 runs:
   using: composite
   steps:
-    # .ci/install_tools adds Node 24 under the name node24.
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
         cache: npm
     - name: Allow user namespaces for the guide tests
       shell: bash

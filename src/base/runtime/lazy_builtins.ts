@@ -20,7 +20,7 @@ function lazyModuleProxy<Module extends object>(name: string): Module {
 function loadBuiltinModule(name: string): unknown {
   // The library loads this file, and importing node:process would initialize lazy globals on Node.
   const { process } = globalThis;
-  // `getBuiltinModule` does not exist before Node 20.16.
+  // `getBuiltinModule` does not exist in Bun 1.2.0.
   return process.getBuiltinModule?.(name) ?? nodeModule.createRequire(process.execPath)(name);
 }
 

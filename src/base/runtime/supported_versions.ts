@@ -12,20 +12,13 @@ export type RuntimeName = "Node" | "Deno" | "Bun";
 
 type Version = readonly [major: number, minor: number, patch: number];
 
-/** `before` is exclusive. */
-interface VersionRange {
-  readonly from: Version;
-  readonly before?: Version;
-}
-
-/** `engines` in package.json and the table in docs/guides/install.md must match these ranges. */
-const SUPPORTED: Readonly<Record<RuntimeName, readonly VersionRange[]>> = {
-  // `zlib.crc32` was added in 20.15 and 22.2. Node 21 does not have it.
-  Node: [{ from: [20, 15, 0], before: [21, 0, 0] }, { from: [22, 2, 0] }],
+/** `engines` in package.json and the table in docs/guides/install.md must match these versions. */
+const SUPPORTED_FROM: Readonly<Record<RuntimeName, Version>> = {
+  Node: [26, 0, 0],
   // Deno 2.5 has no `statfs`. On 2.6.0 and 2.6.1, a client never receives a response.
-  Deno: [{ from: [2, 6, 2] }],
+  Deno: [2, 6, 2],
   // Bun 1.1 has no `statfsSync`.
-  Bun: [{ from: [1, 2, 0] }],
+  Bun: [1, 2, 0],
 };
 
 /**
@@ -54,9 +47,7 @@ function isOlderVersion(version: readonly number[], limit: Version): boolean {
 
 /** Returns an npm version range. */
 export function supportedRange(name: RuntimeName): string {
-  return SUPPORTED[name]
-    .map(({ from, before }) => `${before === undefined ? ">=" : "^"}${from.join(".")}`)
-    .join(" || ");
+  return `>=${SUPPORTED_FROM[name].join(".")}`;
 }
 
 /** Returns null for a version in an unknown format, which is then accepted. */
@@ -84,14 +75,12 @@ export function checkRuntimeVersion(globals: object = globalThis): void {
   const runtime = detectRuntimeVersion(globals);
   if (runtime === null) return;
   const { name, text, version } = runtime;
-  const ranges = SUPPORTED[name];
-  const contains = ({ from, before }: VersionRange): boolean =>
-    !isOlderVersion(version, from) && (before === undefined || isOlderVersion(version, before));
-  if (ranges.some(contains)) return;
+  const from = SUPPORTED_FROM[name];
+  if (!isOlderVersion(version, from)) return;
   throw upgradeError(
     `${name} ${text} is not supported: the required version is ${supportedRange(name)}`,
     name,
-    ranges.find(({ from }) => isOlderVersion(version, from))!.from,
+    from,
   );
 }
 

@@ -919,7 +919,7 @@ export class KeyValueClient {
 
   /**
    * Proposes a command that every release supports. Callers build their results field by field,
-   * because an object spread costs microseconds on Node 20.
+   * because an object spread is slower.
    */
   #propose(command: FirstReleaseCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);

@@ -15,7 +15,7 @@ const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.m
 describe("checkRuntimeVersion", () => {
   it("rejects the versions on which a node or a client fails", () => {
     const unsupported = [
-      ...["18.20.8", "20.9.0", "20.14.9", "21.7.3", "22.0.0", "22.1.0"].map(onNode),
+      ...["20.20.2", "24.4.0", "25.9.0"].map(onNode),
       ...["1.46.3", "2.5.7", "2.6.1"].map(onDeno),
       ...["1.1.45"].map(onBun),
     ];
@@ -27,7 +27,7 @@ describe("checkRuntimeVersion", () => {
 
   it("accepts the minimum versions, later versions and unknown runtimes", () => {
     const supported = [
-      ...["20.15.0", "20.100.0", "22.2.0", "23.0.0", "100.0.0-nightly"].map(onNode),
+      ...["26.0.0", "26.15.1", "100.0.0-nightly"].map(onNode),
       ...["2.6.2", "2.10.0", "3.0.0+abc"].map(onDeno),
       ...["1.2.0", "1.10.0-canary.1", "unknown"].map(onBun),
       {},
@@ -65,7 +65,7 @@ describe("checkTlsSupport", () => {
       const expected = { code: "invalid_request", message: new RegExp(` ${working} `) };
       assert.throws(() => checkTlsSupport(holder, on(failing)), expected);
       checkTlsSupport(holder, on(working));
-      checkTlsSupport(holder, onNode("20.15.0"));
+      checkTlsSupport(holder, onNode("26.0.0"));
       assert.ok(guide.includes(`| ${working} `), working);
     }
   });

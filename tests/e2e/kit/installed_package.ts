@@ -4,22 +4,21 @@
  *
  * @module
  */
-import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { installPackage } from "../../../scripts/test_runner/install_package.ts";
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 
 const modules = join(root, "node_modules");
 
-/** The equivalents of `npx tsx`, `deno run -A` and `bun`. */
+/** The commands with which the guides run a TypeScript program. */
 export const runners = {
-  Node: ["node", "--import", pathToFileURL(join(modules, "tsx/dist/loader.mjs")).href],
+  Node: ["node"],
   Deno: [join(modules, ".bin/deno"), "run", "-A"],
   Bun: [join(modules, ".bin/bun")],
 } as const;
@@ -57,26 +56,4 @@ export function copyExamples(folder: string): void {
   const filter = (path: string): boolean => !omitted.includes(path);
   cpSync(join(root, "examples"), folder, { recursive: true, filter });
   cpSync(join(modules, "node-cron"), join(folder, "node_modules/node-cron"), { recursive: true });
-}
-
-/**
- * Compiles programs for Node once, because `tsx` would take seconds at every start.
- *
- * @param folder Contains the programs and their imports.
- * @param programs Paths relative to `folder`.
- * @returns The folder that has a `NAME.js` for each `NAME.ts`.
- */
-export function compileForNode(folder: string, programs: readonly string[]): string {
-  const outdir = join(folder, "compiled");
-  buildSync({
-    absWorkingDir: folder,
-    outbase: ".",
-    entryPoints: [...programs],
-    outdir,
-    bundle: true,
-    packages: "external",
-    platform: "node",
-    format: "esm",
-  });
-  return outdir;
 }

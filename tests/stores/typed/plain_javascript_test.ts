@@ -1,7 +1,6 @@
 /** Compares the views of the state with plain JavaScript values. */
 import assert from "node:assert/strict";
 import { Console } from "node:console";
-import process from "node:process";
 import { Readable, Writable } from "node:stream";
 import { describe, it } from "node:test";
 import { inspect, isDeepStrictEqual, types } from "node:util";
@@ -24,9 +23,6 @@ type Handler = (state: Loose) => unknown;
 const CONTEXT = { index: 1, term: 1, logTimeMs: 0 };
 const STAMP = { wallMs: 1e12, isAgreed: true, seed: "s", logTimeMs: 0, version: 1 };
 const savedClone = structuredClone;
-/** Node 20 compares prototypes, and the view of a Map or Set has its own. */
-const COMPARES_CONSTRUCTORS = !process.versions.node.startsWith("20.") &&
-  !process.versions.node.startsWith("22.");
 
 const initialState = () => ({
   dates: [new Date(1), new Date(2), new Date(3)],
@@ -80,11 +76,16 @@ function libraryClone(value: Loose): Loose {
   return copy;
 }
 
+/** In a query and in `dir`, Node prints a view as `Proxy(…)`, which also moves the line breaks. */
+function withoutProxyMarks(text: string): string {
+  return text.replace(/Proxy\(|\)|\s/g, "");
+}
+
 function printed(method: "log" | "dir", value: unknown): string {
   let text = "";
   const write = (chunk: unknown, _: unknown, done: () => void) => void [text += chunk, done()];
   new Console(new Writable({ write }))[method](value);
-  return text;
+  return method === "dir" ? withoutProxyMarks(text) : text;
 }
 
 /** No step stores one Date in two places, which is a documented difference. */
@@ -133,8 +134,8 @@ const STEPS: Record<string, ((state: Loose, n: number) => unknown)[]> = {
     ({ dates }, n) => isDeepStrictEqual(dates[0], new Date(n)),
     ({ dates }) => isDeepStrictEqual(dates, dates.map((date: Date) => new Date(+date))),
     ({ map, other }) => [isDeepStrictEqual(map, other), isDeepStrictEqual(other, map)],
-    ({ map }) => COMPARES_CONSTRUCTORS && isDeepStrictEqual(new Map(map), map),
-    ({ set }) => COMPARES_CONSTRUCTORS && isDeepStrictEqual(set, new Set([2, 1, 0])),
+    ({ map }) => isDeepStrictEqual(new Map(map), map),
+    ({ set }) => isDeepStrictEqual(set, new Set([2, 1, 0])),
     ({ list }, n) => isDeepStrictEqual(structuredClone(list[0]), { n }),
   ],
   copying: [
@@ -273,7 +274,10 @@ describe("the state in a query", () => {
   };
   const changeRows = ({ rows, list }: Loose, n: number) => [rows.delete(n), rows.set(n, list[n])];
   const { identity, searching, equality, copying, printing } = STEPS;
-  const reads = [identity!, searching!, equality!, copying!, printing!].flat()
+  const prints = printing!.map((print) => (state: Loose, n: number) =>
+    withoutProxyMarks(print(state, n) as string)
+  );
+  const reads = [identity!, searching!, equality!, copying!, prints].flat()
     .filter((read) => !/state\.\w+ ?=[^=]|shift|splice/.test(String(read)));
 
   it("equals plain JavaScript between commands", () => {

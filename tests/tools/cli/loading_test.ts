@@ -166,7 +166,7 @@ describe("the modules that the library loads", () => {
       bundle: true,
       platform: "node",
       format: "esm",
-      target: "node20",
+      target: "node26",
       packages: "external",
       banner: { js: banner },
       write: false,

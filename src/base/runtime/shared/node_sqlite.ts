@@ -21,7 +21,7 @@ export interface NativeStatement {
 
 export interface NativeDatabase {
   readonly isTransaction: boolean;
-  /** Node 22 lacks this property. */
+  /** Older versions of Deno lack this property. */
   readonly limits?: { length: number };
   exec(sql: string): void;
   prepare(sql: string): NativeStatement;
@@ -34,7 +34,7 @@ export interface NativeDatabase {
   loadExtension(path: string): void;
   /** Deno lacks this method. */
   enableLoadExtension?(isAllowed: boolean): void;
-  /** Node 22 lacks this method, and is never in the defensive mode. */
+  /** Deno lacks this method, and is never in the defensive mode. */
   enableDefensive?(isDefensive: boolean): void;
   close(): void;
 }

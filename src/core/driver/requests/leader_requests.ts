@@ -103,11 +103,10 @@ export class LeaderRequests {
     for (const transfer of this.#pendingTransfers) {
       if (target === null || target === transfer.target) return transfer.result;
     }
-    let settle: Pick<PendingTransfer, "resolve" | "reject"> | null = null;
-    const result = new Promise<TransferResult>((resolve, reject) => settle = { resolve, reject });
+    const { promise: result, resolve, reject } = Promise.withResolvers<TransferResult>();
     // Avoid an unhandled rejection if the caller is no longer waiting.
     result.catch(() => {});
-    const transfer: PendingTransfer = { target, result, ...settle! };
+    const transfer: PendingTransfer = { target, result, resolve, reject };
     this.#pendingTransfers.add(transfer);
     this.#driver.push({ type: "transferLeadership", target, source: transfer });
     return result;

@@ -440,7 +440,7 @@ export function unionCodec<Value extends { readonly type: string }, Common = unk
       const type = types[tag] ??=
         allLayoutFields(layout.body).find((one) => one.tag === tag)?.name ?? "";
       const member = members[type] ?? bind(type);
-      // Avoid object spread, which costs microseconds on Node 20.
+      // Avoid object spread, which is slower.
       const value = Object.assign({ type }, common.read(struct), member.read(struct));
       return value as unknown as Value;
     },

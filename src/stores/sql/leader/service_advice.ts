@@ -195,8 +195,7 @@ export const OLD_SQLITE: SqlFailure = {
   code: "TRANSACTION_TOO_LARGE",
   message: "SQLite before 3.50.2 cannot commit a transaction in which a large write has failed " +
     `or was undone with ROLLBACK TO. ${ROLLED_BACK} Run the servers with the raft binary, or ` +
-    "update their runtime to Node 22.18, Node 24.4 or later. Or run that write in a transaction " +
-    "of its own.",
+    "update their runtime. Or run that write in a transaction of its own.",
 };
 
 export function unavailable(reason: string): SqlFailure {

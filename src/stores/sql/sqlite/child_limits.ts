@@ -5,7 +5,7 @@
  */
 export const MIB: number = 1024 * 1024;
 
-/** One string, blob or row. Node 22 cannot set this limit. */
+/** One string, blob or row. */
 export const VALUE_BYTES_MAX: number = 64 * MIB;
 /** For each stream. */
 export const STORED_SQL_MAX = 1_000;

@@ -290,7 +290,7 @@ export class Connection {
       hasSucceeded = true;
       return result;
     } finally {
-      // A failed statement is never reused, because Node 24 would throw its error once more.
+      // A failed statement is never reused, because a runtime may throw its error once more.
       if (cached !== undefined) {
         if (!hasSucceeded) cache!.evict(sql);
       } else if (cache !== null && hasSucceeded) cache.add(sql, prepared, boundBytes);

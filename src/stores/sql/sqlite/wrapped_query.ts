@@ -1,7 +1,7 @@
 /**
  * Works around two faults of `node:sqlite` by running a query inside another query.
  *
- * Node 22 and Deno truncate a text result at its first NUL, so the outer query returns text as JSON.
+ * Deno truncates a text result at its first NUL, so the outer query returns text as JSON.
  * Deno's iterator ends normally after an error, so the outer query adds a final row. A query that
  * cannot be wrapped is checked for such text instead.
  *

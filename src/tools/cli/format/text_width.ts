@@ -14,15 +14,12 @@ const NARROW_TEXT = /^[ -~\xa0-\xac\xae-\u02ff\u0370-\u0482\u048a-\u052f\u2010-\
 // deno-lint-ignore no-control-regex
 const COLOR_CODES = /\x1b\[\d+m/g;
 
-/** Node.js 20 takes quadratic time to find the characters of a text, so it is measured in parts. */
-const PARTS = /.{1,1000}/gsu;
-
 /** Returns the width of one line of text. Colour codes have no width. */
 export function displayWidth(text: string): number {
   if (NARROW_TEXT.test(text)) return text.length;
   const visible = text.replace(COLOR_CODES, "");
   if (NARROW_TEXT.test(visible)) return visible.length;
-  return visible.match(PARTS)!.reduce((width, part) => width + stringWidth(part), 0);
+  return stringWidth(visible);
 }
 
 /** Returns the width of the widest text, or 0 if there is none. */

@@ -30,7 +30,7 @@ export const LIBRARIES: readonly string[] = [
  */
 export function loadBunFunction(name: string, args: readonly string[]): ForeignFunction | null {
   // Avoid `import`, because bundlers and other type checkers cannot resolve `bun:ffi`.
-  // `getBuiltinModule` does not exist before Node 20.16.
+  // `getBuiltinModule` does not exist in Bun 1.2.0.
   const foreign = process.getBuiltinModule?.("bun:ffi") as ForeignFunctions | undefined;
   if (foreign === undefined) return null;
   for (const library of LIBRARIES) {

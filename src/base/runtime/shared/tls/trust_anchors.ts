@@ -7,7 +7,7 @@
  *
  * - Deno stops at any listed certificate.
  * - Bun has the option `allowPartialTrustChain`.
- * - Node has that option since 20.18, but its listeners ignore it. Instead, the CA gets OpenSSL
+ * - Node has that option too, but its listeners ignore it. Instead, the CA gets OpenSSL
  *   trust settings, as `openssl x509 -addtrust` writes them. OpenSSL stops at such a certificate.
  *
  * @module
