@@ -27,7 +27,7 @@ import {
 import { writeExamples } from "./write_examples.ts";
 
 /** The native TypeScript compiler. It is four times as fast, but has no API for tools. */
-const tsc = ["node", "node_modules/typescript-native/bin/tsc"];
+const tsc = ["node", "node_modules/typescript/bin/tsc"];
 
 /** A stage that is one command and counts as one test. */
 function commandStage(stage: Omit<Stage, "parts">, command: readonly string[]): Stage {

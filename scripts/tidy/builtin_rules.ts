@@ -2,7 +2,7 @@
  * Forbids built-ins that the oldest supported Node lacks. Nothing else would catch them: most tests
  * run on one newer runtime, and the compiler uses the newest `lib` for all files.
  */
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** Functions and methods that came after Node 20. */
