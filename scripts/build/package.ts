@@ -179,7 +179,7 @@ function writeDeclarations(folder: string): void {
   writeFileSync(project, JSON.stringify(config));
   const emit = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", folder];
   // The test suite checks the types, so this step only emits them.
-  const args = [join(root, "node_modules/typescript-native/bin/tsc"), "-p", project, "--noCheck"];
+  const args = [join(root, "node_modules/typescript/bin/tsc"), "-p", project, "--noCheck"];
   const { status, stdout } = spawnSync("node", [...args, ...emit], { encoding: "utf8" });
   if (status !== 0) throw new Error(`Cannot write the declarations: ${stdout}`);
 }

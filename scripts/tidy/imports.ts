@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import type { SourceFile } from "./source_file.ts";
 
 /** One import or re-export. */

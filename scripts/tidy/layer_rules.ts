@@ -1,4 +1,4 @@
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { type Import, readImports } from "./imports.ts";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 

@@ -1,4 +1,4 @@
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** These files pass on the fields of their callers. */

@@ -1,4 +1,4 @@
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /** The folders whose code must be deterministic. */

@@ -1,7 +1,7 @@
 /** Parsed source files for the tidy rules. Each file is parsed once and walked once. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 
 /** The nodes that rules inspect, in source order, collected in one walk of the tree. */
 export interface Nodes {

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { checkImpureNames } from "../../scripts/tidy/purity_rules.ts";
 import { parseSource } from "../../scripts/tidy/source_file.ts";
 

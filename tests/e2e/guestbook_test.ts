@@ -129,7 +129,7 @@ describe("the guestbook example", () => {
       exclude: [],
     };
     writeFileSync(project, JSON.stringify(settings));
-    const command = ["node", join(root, "node_modules/typescript-native/bin/tsc")];
+    const command = ["node", join(root, "node_modules/typescript/bin/tsc")];
     assertExit(await runRaft(["--project", project], { command }), 0);
   });
 });
