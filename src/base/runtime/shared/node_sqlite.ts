@@ -76,7 +76,9 @@ export function sqliteQuirks(): SqliteQuirks {
 
 /** Returns null if the runtime lacks the module, or has an early version of it. */
 export function loadSqlite(): SqliteModule | null {
-  const sqlite = globalThis.process.getBuiltinModule?.("node:sqlite") as SqliteModule | undefined;
+  const sqlite = globalThis.process.getBuiltinModule?.("node:sqlite") as unknown as
+    | SqliteModule
+    | undefined;
   return "setReturnArrays" in (sqlite?.StatementSync?.prototype ?? {}) ? sqlite! : null;
 }
 
