@@ -36,7 +36,7 @@ export class HostileConnection {
   private constructor(socket: Socket) {
     this.#socket = socket;
     this.localAddress = `127.0.0.1:${socket.localPort}`;
-    socket.on("data", (chunk) => this.#receive(chunk));
+    socket.on("data", (chunk: Uint8Array) => this.#receive(chunk));
     // A reset counts as a normal close.
     socket.on("error", () => {});
     this.closed = new Promise((resolve) => {

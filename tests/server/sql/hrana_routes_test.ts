@@ -79,7 +79,7 @@ describe("the SQL store's routes", () => {
       socket.write(requestBytes(line, { headers: all, body }));
     });
     const chunks: Uint8Array[] = [];
-    socket.on("data", (chunk) => chunks.push(chunk));
+    socket.on("data", (chunk: Uint8Array) => chunks.push(chunk));
     return new Promise((resolve, reject) => socket.on("error", reject).on("close", resolve))
       .then(() => parseAnswer(joinBytes(chunks)));
   }

@@ -163,6 +163,9 @@ export type RaftListener<Told extends Event> =
   | ((event: Told) => unknown)
   | { handleEvent(event: Told): unknown };
 
+/** Takes only a part of `Event`, because the types of Deno and Node declare different members. */
+type GuardedListener = (event: Pick<Event, "type">) => void;
+
 /** Options for adding a listener. They are the same as for `EventTarget.addEventListener`. */
 export type ListenerOptions = boolean | {
   readonly capture?: boolean;
@@ -182,7 +185,7 @@ export class NodeEmitter {
   /** The last key (see `views`) of each event name that has ever had a listener. */
   readonly #lastStateKeys = new Map<StateEventName, string | number>();
   readonly #pendingEventNames = new Set<StateEventName>();
-  readonly #guardedListeners = new WeakMap<object, (event: Event) => void>();
+  readonly #guardedListeners = new WeakMap<object, GuardedListener>();
 
   constructor(node: ObservedNode, deps: Deps, emit: (event: Event) => void) {
     this.#node = node;
@@ -223,7 +226,7 @@ export class NodeEmitter {
    * Wraps a listener so that its errors are logged instead of thrown. All nodes emit an event such
    * as a leader change at the same time, so a bug in a listener would otherwise crash all of them.
    */
-  wrapListener(listener: RaftListener<never>): (event: Event) => void {
+  wrapListener(listener: RaftListener<never>): GuardedListener {
     if (typeof listener !== "function" && typeof listener.handleEvent !== "function") {
       throw invalidArgument("the listener", listener, "a function");
     }

@@ -73,7 +73,7 @@ describe("bearer tokens", () => {
       socket.write(bytes);
     });
     const chunks: Uint8Array[] = [];
-    socket.on("data", (chunk) => chunks.push(chunk) === 1 && started());
+    socket.on("data", (chunk: Uint8Array) => chunks.push(chunk) === 1 && started());
     return new Promise<Uint8Array>((resolve, reject) => {
       socket.on("error", reject).on("close", () => resolve(joinBytes(chunks)));
     });

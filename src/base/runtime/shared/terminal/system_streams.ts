@@ -177,7 +177,7 @@ export class SystemInput implements InputStream {
 
   onEnd(callback: () => void, data?: (chunk: Uint8Array) => void): void {
     const input = inputStream();
-    if (data !== undefined) input.on("data", (chunk) => data(plainBytes(chunk)));
+    if (data !== undefined) input.on("data", (chunk: Uint8Array) => data(plainBytes(chunk)));
     input.once("end", callback);
     input.once("error", callback);
     input.resume();
