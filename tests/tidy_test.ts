@@ -34,6 +34,7 @@ import {
   type SourceFile,
 } from "../scripts/tidy/source_file.ts";
 import {
+  checkAwaitedProperties,
   checkBareSort,
   checkCliMentions,
   checkMachinePaths,
@@ -60,6 +61,11 @@ const rules: Rule[] = [
     name: "property tests have a seed",
     check: checkSeededProperties,
     brokenBy: { path: "tests/a_test.ts", text: 'import fc from "fast-check";' },
+  },
+  {
+    name: "property tests are awaited",
+    check: checkAwaitedProperties,
+    brokenBy: { path: "tests/a_test.ts", text: "fc.assert(a);\nawait fc.assert(b);\n" },
   },
   {
     name: "sorts have a comparator",

@@ -1,4 +1,4 @@
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { readImports } from "./imports.ts";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
@@ -67,4 +67,13 @@ export function checkSeededProperties(source: SourceFile): Problem[] {
   const message = "Import fc from tests/kit/fast_check.ts, which gives it a seed";
   return readImports(source).filter(({ target }) => target === "fast-check")
     .map(({ node }) => problemAt(source, node, message));
+}
+
+/** `fc.assert` returns a promise. If a test drops it, the test ends before the property is checked. */
+export function checkAwaitedProperties(source: SourceFile): Problem[] {
+  return source.nodes.calls.filter(({ expression: callee, pos }) =>
+    ts.isPropertyAccessExpression(callee) && ts.isIdentifier(callee.expression) &&
+    callee.expression.text === "fc" && callee.name.text === "assert" &&
+    !["await", "return"].some((keyword) => source.text.endsWith(keyword, pos))
+  ).map((node) => problemAt(source, node, "Await fc.assert(), which returns a promise"));
 }

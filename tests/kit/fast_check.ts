@@ -1,5 +1,5 @@
 /** fast-check with the slice's seed. Its default random seed would make failures unrepeatable. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SEED } from "./slice.ts";
 
 fc.configureGlobal({ seed: SEED });

@@ -18,8 +18,8 @@ const stepArbitrary = fc.record({
 });
 
 describe("deadline_queue", () => {
-  it("returns items in deadline order, like a sorted array", () => {
-    fc.assert(
+  it("returns items in deadline order, like a sorted array", async () => {
+    await fc.assert(
       fc.property(fc.array(stepArbitrary, { maxLength: 200, size: "max" }), (steps) => {
         const queue = new DeadlineQueue<Item>((a, b) => a.name < b.name);
         const items: Item[] = [];

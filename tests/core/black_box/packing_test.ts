@@ -28,8 +28,8 @@ function packed(all: readonly { atMs: number; records: readonly object[] }[]): U
 }
 
 describe("unpack", () => {
-  it("decodes all packed driver turns, and only the complete ones if the data is truncated", () => {
-    fc.assert(
+  it("decodes all packed driver turns, and only the complete ones if the data is truncated", async () => {
+    await fc.assert(
       fc.property(turns, fc.nat(), (all, cut) => {
         const bytes = packed(all);
         assert.deepEqual([...unpack(bytes)], all);

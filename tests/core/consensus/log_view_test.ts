@@ -71,8 +71,8 @@ function check(view: LogView, { naive, baseIndex }: Model): void {
 }
 
 describe("log_view", () => {
-  it("agrees with a plain list of terms after any appends and truncations", () => {
-    fc.assert(
+  it("agrees with a plain list of terms after any appends and truncations", async () => {
+    await fc.assert(
       fc.property(bases, changes, (base, steps) => {
         const view = viewOf([], base);
         const model: Model = { naive: new NaiveLog([], base), baseIndex: base.index };
@@ -100,11 +100,11 @@ describe("log_view", () => {
     );
   });
 
-  it("agrees with a plain list of terms when it is built from existing entries", () => {
+  it("agrees with a plain list of terms when it is built from existing entries", async () => {
     const terms = fc.array(fc.integer({ min: 1, max: 4 })).map((drawn) =>
       [...drawn].sort((a, b) => a - b)
     );
-    fc.assert(fc.property(terms, (drawn) => {
+    await fc.assert(fc.property(terms, (drawn) => {
       const base = { index: 0, term: 0 };
       check(viewOf(drawn), { naive: new NaiveLog(drawn, base), baseIndex: 0 });
     }));
@@ -197,13 +197,13 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("agrees with a model that tracks which record wrote each entry", () => {
+  it("agrees with a model that tracks which record wrote each entry", async () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant("append" as const), count: fc.integer({ min: 1, max: 3 }) }),
       fc.record({ type: fc.constant("truncate" as const), part: fc.nat(100) }),
       fc.record({ type: fc.constant("complete" as const), part: fc.nat(100) }),
     );
-    fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
+    await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const durability = new Durability(0);
       /** The sequence number of the record that wrote each entry. */
       let writers: number[] = [];

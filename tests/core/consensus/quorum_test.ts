@@ -41,23 +41,25 @@ describe("quorum", () => {
     assert.throws(() => majority(0), /zero voters/);
   });
 
-  it("hasQuorum agrees with a naive count", () => {
-    fc.assert(fc.property(configurations, fc.array(fc.integer({ min: 1, max: 9 })), (one, yes) => {
-      const test = (id: NodeId): boolean => yes.includes(id);
-      assert.equal(hasQuorum(one, test), naiveQuorum(one, test));
-    }));
+  it("hasQuorum agrees with a naive count", async () => {
+    await fc.assert(
+      fc.property(configurations, fc.array(fc.integer({ min: 1, max: 9 })), (one, yes) => {
+        const test = (id: NodeId): boolean => yes.includes(id);
+        assert.equal(hasQuorum(one, test), naiveQuorum(one, test));
+      }),
+    );
   });
 
-  it("quorumIndex agrees with a brute-force search", () => {
-    fc.assert(fc.property(configurations, indexes, (one, reached) => {
+  it("quorumIndex agrees with a brute-force search", async () => {
+    await fc.assert(fc.property(configurations, indexes, (one, reached) => {
       const candidates = [...reached].sort((a, b) => b - a);
       const naive = candidates.find((index) => naiveQuorum(one, (id) => reached[id]! >= index));
       assert.equal(quorumIndex(one, (id) => reached[id]!), naive);
     }));
   });
 
-  it("voteResult agrees with the best and worst cases for the missing votes", () => {
-    fc.assert(fc.property(configurations, ballots, (one, given) => {
+  it("voteResult agrees with the best and worst cases for the missing votes", async () => {
+    await fc.assert(fc.property(configurations, ballots, (one, given) => {
       const votes = new Map<NodeId, boolean>();
       given.forEach((answer, id) => answer === undefined || votes.set(id, answer));
       const worst = naiveQuorum(one, (id) => given[id] ?? false);
@@ -66,16 +68,16 @@ describe("quorum", () => {
     }));
   });
 
-  it("two quorums of one configuration share a voter", () => {
-    fc.assert(fc.property(configurations, someIds, someIds, (one, first, second) => {
+  it("two quorums of one configuration share a voter", async () => {
+    await fc.assert(fc.property(configurations, someIds, someIds, (one, first, second) => {
       if (!hasQuorum(one, (id) => first.includes(id))) return;
       if (!hasQuorum(one, (id) => second.includes(id))) return;
       assert.ok(first.some((id) => second.includes(id) && isVoter(one, id)));
     }));
   });
 
-  it("isVoter and allMembers agree with the member lists", () => {
-    fc.assert(fc.property(configurations, (one) => {
+  it("isVoter and allMembers agree with the member lists", async () => {
+    await fc.assert(fc.property(configurations, (one) => {
       const listed = [...one.voters, ...one.votersOld, ...one.learners].map(({ id }) => id);
       const expected = [...new Set(listed)].sort((a, b) => a - b);
       assert.deepEqual(allMembers(one).map(({ id }) => id), expected);

@@ -136,12 +136,12 @@ describe("TailCache", () => {
     assert.equal(cache.firstIndex, 5);
   });
 
-  it("matches the tail of an array model under random pushes and truncations", () => {
+  it("matches the tail of an array model under random pushes and truncations", async () => {
     const step = fc.oneof(
       fc.record({ push: fc.integer({ min: 1, max: 6 }) }),
       fc.record({ keep: fc.nat(40) }),
     );
-    fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
+    await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const cache = new TailCache(10 * RECORD_BYTES);
       /** The term of each entry. */
       const log: number[] = [];

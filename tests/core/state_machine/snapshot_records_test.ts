@@ -43,7 +43,7 @@ describe("snapshot_records", () => {
       length: fc.constantFrom(0, 1, 100, 65_000, 65_520, 65_521, 200_000),
     }, { noNullPrototype: true });
     await fc.assert(
-      fc.asyncProperty(fc.array(record, { maxLength: 12 }), async (records) => {
+      fc.property(fc.array(record, { maxLength: 12 }), async (records) => {
         const frames = framesOf(FORMAT, (writer) => {
           for (const { integers, length } of records) {
             for (const integer of [...integers, length]) writer.putInteger(integer);

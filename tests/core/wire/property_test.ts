@@ -246,20 +246,20 @@ const kvResult: fc.Arbitrary<KvResult> = fc.oneof(
   tagged("list", { revision: integer, items: fc.array(kvItem, { maxLength: 6 }), more: bool }),
 );
 
-test("property: every message round-trips", () => {
-  fc.assert(fc.property(peerMessage, (message) => {
+test("property: every message round-trips", async () => {
+  await fc.assert(fc.property(peerMessage, (message) => {
     assert.deepEqual(decodePeerFrame(encodePeerMessage(message)), message);
   }));
-  fc.assert(fc.property(clientMessage, (message) => {
+  await fc.assert(fc.property(clientMessage, (message) => {
     assert.deepEqual(decodeClientMessage(encodeClient(message)), message);
   }));
-  fc.assert(fc.property(kvCommand, (command) => {
+  await fc.assert(fc.property(kvCommand, (command) => {
     assert.deepEqual(decodeKvCommand(kv.encodeKvCommand(command)), command);
   }));
-  fc.assert(fc.property(kvResult, (result) => {
+  await fc.assert(fc.property(kvResult, (result) => {
     assert.deepEqual(kv.decodeKvResult(kv.encodeKvResult(result)), result);
   }));
-  fc.assert(fc.property(bytes, bytes, integer, bool, (prefix, after, limit, withValues) => {
+  await fc.assert(fc.property(bytes, bytes, integer, bool, (prefix, after, limit, withValues) => {
     const query = { type: "list" as const, prefix, after, limit: limit % 2 ** 32, withValues };
     assert.deepEqual(decodeKvQuery(kv.encodeKvQuery(query)), query);
   }));

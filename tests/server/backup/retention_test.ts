@@ -82,8 +82,8 @@ describe("expiredBackups", () => {
     });
   }
 
-  it("expires only this cluster's verified backups, and never the newest one or the one with the highest index", () => {
-    fc.assert(
+  it("expires only this cluster's verified backups, and never the newest one or the one with the highest index", async () => {
+    await fc.assert(
       fc.property(listings, rules, (backups, rule) => {
         const own = backups.filter(({ clusterId, isVerified }) => clusterId === OWN && isVerified);
         const left = kept(backups, rule);
@@ -95,9 +95,9 @@ describe("expiredBackups", () => {
     );
   });
 
-  it("never expires the latest backup, even if several backup jobs use different retention rules and see incomplete listings", () => {
+  it("never expires the latest backup, even if several backup jobs use different retention rules and see incomplete listings", async () => {
     const runner = fc.tuple(rules, fc.array(fc.boolean(), { minLength: 40, maxLength: 40 }));
-    fc.assert(
+    await fc.assert(
       fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
         const gone = runners.flatMap(([rule, sees]) => {
           const seen = backups.filter((_, at) => sees[at]);
@@ -121,8 +121,8 @@ describe("parseRetention", () => {
 });
 
 describe("backup file names", () => {
-  it("can be parsed back into their fields, for any cluster name", () => {
-    fc.assert(
+  it("can be parsed back into their fields, for any cluster name", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (clusterName) => {
         const backup = backupAt(7, { clusterName });
         assert.match(backup.file, /^[\w=.-]+$/);

@@ -91,7 +91,7 @@ const stepArbitrary = fc.record({
 describe("key_value_leases", () => {
   it("matches a naive model, with and without a snapshot restore", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(stepArbitrary, { maxLength: 50, size: "max" }),
         fc.nat(49),
         async (steps, cut) => {

@@ -145,13 +145,13 @@ const queryArbitrary: fc.Arbitrary<KvQuery> = fc.oneof(
 );
 
 describe("key_value_store", () => {
-  it("matches a naive model, also while snapshots are in progress", () => {
+  it("matches a naive model, also while snapshots are in progress", async () => {
     const step = fc.record({
       command: commandArbitrary,
       query: queryArbitrary,
       snapshot: fc.constantFrom("none", "none", "none", "start"),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const replica = new Replica();
         const naive = new NaiveKeyValueStore();
@@ -194,8 +194,8 @@ describe("key_value_store", () => {
     for (const replica of replicas) assert.equal(replica.apply(put("next", "1")).type, "put");
   });
 
-  it("arbitrary command bytes give a deterministic result and no crash", () => {
-    fc.assert(fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (commands) => {
+  it("arbitrary command bytes give a deterministic result and no crash", async () => {
+    await fc.assert(fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (commands) => {
       const [one, other] = [new Replica(), new Replica()];
       for (const command of commands) {
         assert.deepEqual(one.applyBytes(command), other.applyBytes(command));

@@ -214,5 +214,5 @@ it("a watch receives each change once and in order when it moves between replica
     for (const event of all) await world.take(event);
     world.finish();
   };
-  await fc.assert(fc.asyncProperty(events, run), valuesOf({ whole: 100, slice: 5 }));
+  await fc.assert(fc.property(events, run), valuesOf({ whole: 100, slice: 5 }));
 });

@@ -158,7 +158,7 @@ describe("the state in a handler", () => {
     it(`equals plain JavaScript in ${topic}, also on a replica that restores snapshots`, () => {
       const step = fc.oneof(fc.constantFrom(...reads), fc.constantFrom(...STEPS.changes!));
       const commands = fc.array(fc.array(fc.tuple(step, fc.nat(3))), { minLength: 4 });
-      const property = fc.asyncProperty(commands, async (commands) => {
+      const property = fc.property(commands, async (commands) => {
         const [model, replaying, restoring] = [initialState(), new Replica(), new Replica()];
         for (const steps of commands) {
           const run = (state: Loose) => steps.map(([step, n]) => dump(step(state, n)));
@@ -276,7 +276,7 @@ describe("the state in a query", () => {
   const reads = [identity!, searching!, equality!, copying!, printing!].flat()
     .filter((read) => !/state\.\w+ ?=[^=]|shift|splice/.test(String(read)));
 
-  it("equals plain JavaScript between commands", () => {
+  it("equals plain JavaScript between commands", async () => {
     const change = fc.tuple(fc.constantFrom(...STEPS.changes!, changeRows), fc.nat(3));
     const read = fc.oneof(fc.constantFrom(...SCANS), fc.constantFrom(...reads));
     const round = fc.tuple(change, fc.array(fc.tuple(read, fc.nat(3)), { minLength: 3 }));
@@ -291,7 +291,7 @@ describe("the state in a query", () => {
         assert.deepEqual(replica.read(query), query(model));
       }
     });
-    fc.assert(property, valuesOf({ whole: 60, slice: 15 }));
+    await fc.assert(property, valuesOf({ whole: 60, slice: 15 }));
   });
 
   for (const format of [TYPED_FORMAT, AGENDA_FORMAT]) {

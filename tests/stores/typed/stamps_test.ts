@@ -139,7 +139,7 @@ describe("the input schema of a command that the leader stamps with a time and a
     assert.equal(seen.size, 1);
   });
 
-  it("produces an entry that contains the original request bytes and parses as the same JSON", () => {
+  it("produces an entry that contains the original request bytes and parses as the same JSON", async () => {
     const space = fc.constantFrom("", " ", "\n", " \t\r", "\t");
     const property = fc.property(fc.string(), fc.json(), space, space, (text, json, one, other) => {
       fc.pre(!json.includes("$"));
@@ -151,7 +151,7 @@ describe("the input schema of a command that the leader stamps with a time and a
       assert.deepEqual(JSON.parse(new TextDecoder().decode(entry)), JSON.parse(request));
       assert.deepEqual(apply(machine, entry), [JSON.parse(json)]);
     });
-    fc.assert(property, valuesOf({ whole: 2_000, slice: 100 }));
+    await fc.assert(property, valuesOf({ whole: 2_000, slice: 100 }));
   });
 
   it("cannot be bypassed by a client that sends a stamp", () => {

@@ -290,7 +290,7 @@ describe("a handler's view of the state", () => {
   });
 
   it("behaves like plain objects, and discards all changes if the handler throws", async () => {
-    const property = fc.asyncProperty(fc.array(command, { minLength: 10 }), async (commands) => {
+    const property = fc.property(fc.array(command, { minLength: 10 }), async (commands) => {
       const model = { list: [], map: new Map(), set: new Set(), record: {} };
       const world = scripted(model);
       for (const { steps, fails, restarts } of commands) {

@@ -135,8 +135,8 @@ describe("Tape (the replayable simulation behind the lessons)", () => {
     }
   });
 
-  it("stays safe under random actions, and replays deterministically", () => {
-    fc.assert(
+  it("stays safe under random actions, and replays deterministically", async () => {
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.array(fc.tuple(delayMs, anyAction), { minLength: 20, maxLength: 40 }),

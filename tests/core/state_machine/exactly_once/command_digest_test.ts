@@ -197,21 +197,21 @@ describe("command digests in format 9", () => {
   }
 
   for (const [type, generator] of Object.entries(GENERATORS)) {
-    it(`differ if any one field of a ${type} command differs`, () => {
+    it(`differ if any one field of a ${type} command differs`, async () => {
       const world = new World(new KeyValueStore(), FULL_HASH_FORMAT);
-      fc.assert(
+      await fc.assert(
         fc.property<[KvCommand]>(generator, (one) => checkReuse(world, one, variantsOf(one))),
         { numRuns: type === "transaction" || type === "put" ? 40 : 10 },
       );
     });
   }
 
-  it("differ between any two different commands", () => {
+  it("differ between any two different commands", async () => {
     const store = new KeyValueStore();
     const anyCommand = fc.oneof(...Object.values<fc.Arbitrary<KvCommand>>(GENERATORS));
     // With 100 commands in a run, a collision by chance happens once in 20,000 test runs.
     const commands = fc.array(anyCommand, { minLength: 100, maxLength: 100 });
-    fc.assert(
+    await fc.assert(
       fc.property(commands, (commands) => {
         const distinct = new Map(commands.map(encodeKvCommand).map((one) => [one.join(), one]));
         for (const kind of ["quick", "thorough"] as const) {
@@ -271,8 +271,9 @@ describe("command digests in format 9", () => {
         assert.equal(world.apply(id, encodeKvCommand(command)), "applied");
         return [id, encodeKvCommand(command)] as const;
       });
-    const generated = Object.values<fc.Arbitrary<KvCommand>>(GENERATORS)
-      .flatMap((generator) => fc.sample(generator, 3));
+    const samples = Object.values<fc.Arbitrary<KvCommand>>(GENERATORS)
+      .map((generator) => fc.sample(generator, { numRuns: 3 }));
+    const generated = (await Promise.all(samples)).flat();
     const before = [...COMMANDS, ...generated].flatMap(send);
     world.gate.useFormat(FULL_HASH_FORMAT);
     const after = [...COMMANDS, ...generated].flatMap(send);

@@ -21,8 +21,8 @@ import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
 describe("command_id", () => {
-  it("round-trips every valid session command id (bug: lost integer precision)", () => {
-    fc.assert(
+  it("round-trips every valid session command id (bug: lost integer precision)", async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(fc.maxSafeInteger(), fc.constant(Number.MAX_SAFE_INTEGER)),
         fc.oneof(fc.nat(), fc.maxSafeInteger()),
@@ -102,8 +102,8 @@ describe("request_id", () => {
     assert.equal(requestIssueTimeMs(id), 0x0102030405);
   });
 
-  it("the issue time can be read back unchanged from a request id for any time that fits in 47 bits", () => {
-    fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 47 - 1 }), (timeMs) => {
+  it("the issue time can be read back unchanged from a request id for any time that fits in 47 bits", async () => {
+    await fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 47 - 1 }), (timeMs) => {
       assert.equal(requestIssueTimeMs(makeRequestId(timeMs, random)), timeMs);
     }));
   });
@@ -124,8 +124,8 @@ describe("request_id", () => {
     }
   });
 
-  it("parseRequestId reads what formatRequestId wrote", () => {
-    fc.assert(fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (id) => {
+  it("parseRequestId reads what formatRequestId wrote", async () => {
+    await fc.assert(fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (id) => {
       // The top bit marks session command ids, which are never printed.
       id[0]! &= 0x7f;
       assert.deepEqual(parseRequestId(formatRequestId(id)), Uint8Array.from(id));

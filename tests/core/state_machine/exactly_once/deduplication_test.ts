@@ -131,8 +131,8 @@ function feedNew(table: Deduplication, count: number, startMs: number): number {
 }
 
 describe("deduplication", () => {
-  it("makes the same decisions as the naive model", () => {
-    fc.assert(
+  it("makes the same decisions as the naive model", async () => {
+    await fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
         const naive = new NaiveDeduplication(limits);
@@ -145,8 +145,8 @@ describe("deduplication", () => {
     );
   });
 
-  it("never applies a command twice if its id contains an issue time, for random command sequences and table limits", () => {
-    fc.assert(
+  it("never applies a command twice if its id contains an issue time, for random command sequences and table limits", async () => {
+    await fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
         const applied = new Set<string>();
@@ -164,7 +164,7 @@ describe("deduplication", () => {
 
   it("gives the same snapshots and decisions after any number of restores (bug: lost deduplication state)", async () => {
     await fc.assert(
-      fc.asyncProperty(stepsArbitrary, limitsArbitrary, async (steps, limits) => {
+      fc.property(stepsArbitrary, limitsArbitrary, async (steps, limits) => {
         const straight = new Deduplication(limits);
         let restored = new Deduplication(limits);
         for (const [number, step] of steps.entries()) {

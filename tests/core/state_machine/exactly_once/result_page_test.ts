@@ -56,7 +56,7 @@ describe("ResultPage", () => {
     }
   });
 
-  it("stores each record exactly, even if adjacent records differ in only one field", () => {
+  it("stores each record exactly, even if adjacent records differ in only one field", async () => {
     // Few distinct values make neighbors equal in all fields but one.
     const integer = fc.constantFrom(1, 2, 2 ** 31, 2 ** 32 + 1, 2 ** 53 - 1);
     const result = fc.tuple(
@@ -75,7 +75,7 @@ describe("ResultPage", () => {
       }),
       { minLength: 20, maxLength: 60 },
     );
-    fc.assert(fc.property(records, (records) => {
+    await fc.assert(fc.property(records, (records) => {
       const page = new ResultPage();
       const ids = records.map(({ isChosen }, slot) => idOf(slot).fill(0, 0, isChosen ? 6 : 0));
       records.forEach((record, slot) => page.append(ids[slot]!, 0, { ...record, idHash: 1 }));

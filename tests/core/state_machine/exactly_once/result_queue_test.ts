@@ -150,14 +150,14 @@ function positionsOf(index: RequestIdIndex, hash: number): number[] {
 const HASHES = [1, 2, 3, 7, 8, 9, 15, 16, 17, -1, -17];
 
 describe("RequestIdIndex", () => {
-  it("finds exactly the live ids, even if their hashes collide", () => {
+  it("finds exactly the live ids, even if their hashes collide", async () => {
     const step = fc.record({
       // Few hashes, some with equal low bits, cause collisions, full buckets and wraparound.
       hash: fc.constantFrom(...HASHES),
       kind: fc.constantFrom("add", "add", "add", "drop", "drop", "remove"),
     });
     const steps = fc.array(step, { maxLength: 200 });
-    fc.assert(fc.property(steps, fc.constantFrom(0, 2 ** 32 - 50), (steps, first) => {
+    await fc.assert(fc.property(steps, fc.constantFrom(0, 2 ** 32 - 50), (steps, first) => {
       // The index starts with one bucket, so that it must grow.
       const positions = new Positions(first);
       const index = new RequestIdIndex(positions, 24, 1);

@@ -111,7 +111,7 @@ class Pair {
 describe("session_table", () => {
   it("matches the naive model, with or without a snapshot restore (bug: lost deduplication state)", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(stepArbitrary, { maxLength: 80, size: "max" }),
         fc.nat(),
         async (steps, cut) => {

@@ -43,10 +43,10 @@ test("FrameDecoder returns a frame that lies within one chunk as a view", () => 
   assert.equal(decoder.bufferedBytes, 0);
 });
 
-test("FrameDecoder returns the same frames however the stream is split", () => {
+test("FrameDecoder returns the same frames however the stream is split", async () => {
   const sizes = fc.array(fc.integer({ min: 2, max: 2000 }), { minLength: 1, maxLength: 8 });
   const cuts = fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, cuts, fc.boolean(), (words, chunkSizes, drainAtOnce) => {
       const frames = words.map(frameOf);
       const stream = new Uint8Array(frames.flatMap((frame) => [...frame]));
@@ -130,9 +130,9 @@ test("FrameDecoder keeps failing after an error", () => {
   assert.throws(() => decoder.next(), ProtocolError);
 });
 
-test("FrameDecoder on garbage throws only ProtocolError and buffers only its input", () => {
+test("FrameDecoder on garbage throws only ProtocolError and buffers only its input", async () => {
   const chunks = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 20 });
-  fc.assert(fc.property(chunks, (garbage) => {
+  await fc.assert(fc.property(chunks, (garbage) => {
     const decoder = new FrameDecoder();
     let pushedBytes = 0;
     try {

@@ -52,7 +52,7 @@ describe("LockAttempt", () => {
   it("never deletes a queue entry after its fencing token was returned to a client", async () => {
     // The steps 0 to 2 run one call of that attempt. Step 3 ends the predecessor.
     const steps = fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 3 })), { size: "medium" });
-    const property = fc.asyncProperty(steps, fc.nat(6), async (schedule, connectedCalls) => {
+    const property = fc.property(steps, fc.nat(6), async (schedule, connectedCalls) => {
       const clientOf = createStore();
       const store = clientOf();
       const { id: otherId } = await store.grantLease(1000);

@@ -12,11 +12,11 @@ import { fc } from "../../../kit/fast_check.ts";
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe("the names of keys", () => {
-  it("decode to the same bytes after a round trip through a URL", () => {
+  it("decode to the same bytes after a round trip through a URL", async () => {
     const parts = fc.constantFrom("\\", "\\#", "x41", "/", " ", "+", "%", "\ufeff", "é", "\n");
     const texts = fc.array(parts).map((all) => bytesOf(all.join("")));
     const names = new KeyNames();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 400, size: "max" })), (key) => {
         const query = String(new URLSearchParams({ key: names.linkTo(key).id }));
         assert.deepEqual(names.keyForId(new URLSearchParams(query).get("key")!), key);

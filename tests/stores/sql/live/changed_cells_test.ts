@@ -50,7 +50,7 @@ describe("the keys of changed cells", () => {
     assert.equal(keysIn(pages).size, 0);
   });
 
-  it("need bounded work and never throw, however damaged the pages are", () => {
+  it("need bounded work and never throw, however damaged the pages are", async () => {
     // Most of the damage hits the header, the offsets and the cells.
     const offset = fc.oneof(
       fc.nat(40),
@@ -87,7 +87,7 @@ describe("the keys of changed cells", () => {
       }
       assert.ok(keyCount <= 2 * pages.length * PAGE_BYTES);
     });
-    fc.assert(property, { numRuns: IS_FULL_RUN ? 1_000 : 100 });
+    await fc.assert(property, { numRuns: IS_FULL_RUN ? 1_000 : 100 });
   });
 });
 

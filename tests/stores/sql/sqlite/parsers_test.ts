@@ -61,7 +61,7 @@ describe("the SQL parser", () => {
     assert.ok(withoutLiterals("1,".repeat(1_000), 100).length < 110);
   });
 
-  it("ends a statement where SQLite does", { skip }, () => {
+  it("ends a statement where SQLite does", { skip }, async () => {
     const database = open();
     database.exec("CREATE TABLE t (a)");
     const term = fc.tuple(oneOf("'_'|1 \"_\"|1[_]|1`_`|$a(_)|1/*_*/|1--_\n|1 end|1_"), noise)
@@ -80,7 +80,7 @@ describe("the SQL parser", () => {
       oneOf("END;|SELECT 1;end;"),
       noise,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (sql) => {
         const prepared = attempt(() => database.prepare(sql)) as { sourceSQL: string } | undefined;
         fc.pre(prepared !== undefined);
@@ -93,7 +93,7 @@ describe("the SQL parser", () => {
   it(
     "never passes SQLite a pragma that changes a fixed setting, however it is spelled",
     { skip },
-    () => {
+    async () => {
       const database = open();
       const settings = () =>
         ["wal_autocheckpoint", "hard_heap_limit", "synchronous"].map((name) =>
@@ -111,7 +111,7 @@ describe("the SQL parser", () => {
         oneOf("=2000000001|(2000000001)|=='2000000001'"),
         fc.oneof(gap, noise),
       );
-      fc.assert(
+      await fc.assert(
         fc.property(texts, (text) => {
           for (const sql of splitStatements(text)) {
             attempt(() => database.prepare(classifyStatement(sql).sql).all());
@@ -123,9 +123,9 @@ describe("the SQL parser", () => {
     },
   );
 
-  it("binds each argument to the parameter at its position", { skip }, () => {
+  it("binds each argument to the parameter at its position", { skip }, async () => {
     const database = open();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(oneOf("?|?1|?01|?2|?5|:a|@a|$a::b|:é|$b(;)|:1"), { minLength: 1 }),
         (names) => {
@@ -159,7 +159,7 @@ describe("wrapReturning", () => {
 });
 
 describe("wrapQuery", () => {
-  it("changes neither the values nor their order", { skip }, () => {
+  it("changes neither the values nor their order", { skip }, async () => {
     const database = open();
     database.exec(`CREATE TABLE t (i INTEGER, r REAL, s TEXT COLLATE NOCASE, b);
       INSERT INTO t VALUES (3, 1, '1', x'00'), (1, 2.5, 'a', '2'), ('x', NULL, 'A', 2), (1, 3, '', 2.0);
@@ -176,7 +176,7 @@ describe("wrapQuery", () => {
     );
     const second = fc.oneof(oneOf(""), joined(oneOf(" UNION ALL | UNION | EXCEPT "), select));
     const queries = joined(select, second, oneOf("| ORDER BY 2 DESC, 1| ORDER BY 1, 2 LIMIT 3"));
-    fc.assert(
+    await fc.assert(
       fc.property(queries.filter(canWrap), (sql) => {
         const rows = [...unwrapRows(prepareNative(database, wrapQuery(sql, 2)), [])];
         assert.deepEqual(rows, prepareNative(database, sql).all());
@@ -202,7 +202,7 @@ describe("decodeRequests", () => {
     assert.deepEqual(decode({ "packed_args": null }), decode({}));
   });
 
-  it("either accepts a randomly mutated pipeline or rejects it with a reason", () => {
+  it("either accepts a randomly mutated pipeline or rejects it with a reason", async () => {
     const args = [{ type: "integer", value: "1" }, { type: "blob", base64: "AA" }];
     const stmt = {
       sql: "",
@@ -216,7 +216,7 @@ describe("decodeRequests", () => {
       "sql_id": 1,
       sql: "",
     }];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(40), fc.jsonValue({ maxDepth: 1 }), (position, damage) => {
         const json = JSON.stringify({ requests }, (_, value) => position-- === 0 ? damage : value);
         try {
@@ -231,8 +231,8 @@ describe("decodeRequests", () => {
 });
 
 describe("FrameReader", () => {
-  it("finds the frames in chunks of any size, even if the caller reuses their buffers", () => {
-    fc.assert(
+  it("finds the frames in chunks of any size, even if the caller reuses their buffers", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 70 }), (bodies, size) => {
         const tasks = bodies.map((
           body,

@@ -168,7 +168,7 @@ describe("a word in double quotes", () => {
   });
 
   test("has the same effect under each setting if its column exists", async (children) => {
-    const property = fc.asyncProperty(statements, async (sql) => {
+    const property = fc.property(statements, async (sql) => {
       const allowed = await effectsOf(children.allow, sql);
       assert.deepEqual(await effectsOf(children.guard, sql), allowed);
       assert.deepEqual(await effectsOf(children.refuse, sql), allowed);

@@ -324,15 +324,15 @@ function execute(all: readonly Plan[]): KeyValueOperation[] {
   });
 }
 
-test("linearizability accepts every history of a correct execution", () => {
-  fc.assert(
+test("linearizability accepts every history of a correct execution", async () => {
+  await fc.assert(
     fc.property(plans, (all) => isLinearizable(execute(all))),
     valuesOf({ whole: 1_000, slice: 100 }),
   );
 });
 
-test("linearizability rejects every history with one wrong read", () => {
-  fc.assert(
+test("linearizability rejects every history with one wrong read", async () => {
+  await fc.assert(
     fc.property(plans, fc.nat(), fc.integer({ min: 0, max: 2 }), (all, at, kind) => {
       const good = execute(all.map((plan) => ({ ...plan, loss: "none" })));
       const last = Math.max(...good.map((operation) => operation.returnOrder));
@@ -357,8 +357,8 @@ test("linearizability rejects every history with one wrong read", () => {
   );
 });
 
-test("linearizability rejects a write that returns an earlier revision", () => {
-  fc.assert(
+test("linearizability rejects a write that returns an earlier revision", async () => {
+  await fc.assert(
     fc.property(plans, (all) => {
       const good = execute(all.map((plan) => ({ ...plan, loss: "none" })));
       const last = Math.max(...good.map((operation) => operation.returnOrder));
@@ -400,7 +400,7 @@ const smallOperations = fc.array(
   { minLength: 1, maxLength: 7 },
 );
 
-test("linearizability agrees with brute force on small histories", () => {
+test("linearizability agrees with brute force on small histories", async () => {
   let good = 0;
   let bad = 0;
   const check = fc.property(smallOperations, (specs) => {
@@ -423,6 +423,6 @@ test("linearizability agrees with brute force on small histories", () => {
     else bad++;
     return isLinearizable(operations) === expected;
   });
-  fc.assert(check, valuesOf({ whole: 50_000, slice: 2_000 }));
+  await fc.assert(check, valuesOf({ whole: 50_000, slice: 2_000 }));
   assert.ok(good > 100 && bad > 100, `${good} good, ${bad} bad`);
 });
