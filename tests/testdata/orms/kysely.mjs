@@ -1,6 +1,7 @@
 import process from "node:process";
 import { LibsqlDialect } from "@libsql/kysely-libsql";
-import { Kysely, Migrator, sql } from "kysely";
+import { Kysely, sql } from "kysely";
+import { Migrator } from "kysely/migration";
 
 const db = new Kysely({ dialect: new LibsqlDialect({ url: process.env.DATABASE_URL }) });
 
