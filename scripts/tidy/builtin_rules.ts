@@ -2,7 +2,7 @@
  * Forbids built-ins that the oldest supported version of a runtime lacks. Nothing else would catch
  * them: the tests run on newer versions, and the compiler uses the newest `lib` for all files.
  */
-import ts from "typescript";
+import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 const newBuiltins = new Set(["sumPrecise", "getOrInsert", "getOrInsertComputed"]);
