@@ -34,7 +34,7 @@ export interface NativeDatabase {
   loadExtension(path: string): void;
   /** Deno lacks this method. */
   enableLoadExtension?(isAllowed: boolean): void;
-  /** Deno lacks this method, and is never in the defensive mode. */
+  /** Older versions of Deno lack this method, and are never in the defensive mode. */
   enableDefensive?(isDefensive: boolean): void;
   close(): void;
 }
