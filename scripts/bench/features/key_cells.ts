@@ -56,6 +56,8 @@ const transactions: Cell = {
 const leaseList: Cell = {
   name: "lease/list",
   size: 100_000,
+  // A node limits the leases of one client to slightly more than this.
+  sizeMax: 190_000,
   summary: (size) => `list ${size} leases`,
   setUp: (testbed, size) =>
     onBoth(testbed, async (calls) => {
