@@ -24,22 +24,26 @@ const LOGGED_NOW: NowFunctions = {
   plainTimeISO: (zone) => zonedDateTimeISO(zone).toPlainTime(),
 };
 
-/** The functions that `LOGGED_NOW` replaces. Null while they are installed. */
+/** The functions that `LOGGED_NOW` replaces. Null while the real functions are installed. */
 let realNow: NowFunctions | null = null;
 
 /** This runs twice for each handler, and `Object.assign` would take ten times as long. */
 function install(functions: NowFunctions): void {
   const { Now } = Temporal;
-  Now.instant = functions.instant;
-  Now.zonedDateTimeISO = functions.zonedDateTimeISO;
-  Now.plainDateTimeISO = functions.plainDateTimeISO;
-  Now.plainDateISO = functions.plainDateISO;
-  Now.plainTimeISO = functions.plainTimeISO;
+  try {
+    Now.instant = functions.instant;
+    Now.zonedDateTimeISO = functions.zonedDateTimeISO;
+    Now.plainDateTimeISO = functions.plainDateTimeISO;
+    Now.plainDateISO = functions.plainDateISO;
+    Now.plainTimeISO = functions.plainTimeISO;
+  } catch {
+    // The functions are read-only. An error would fail the command on this node only.
+  }
 }
 
 export function replaceTemporalNow(): void {
   // Older versions of Deno and Bun have no `Temporal`.
-  if (typeof Temporal === "undefined" || Object.isFrozen(Temporal.Now)) return;
+  if (globalThis.Temporal?.Now === undefined) return;
   const { instant, zonedDateTimeISO, plainDateTimeISO, plainDateISO, plainTimeISO } = Temporal.Now;
   realNow = { instant, zonedDateTimeISO, plainDateTimeISO, plainDateISO, plainTimeISO };
   install(LOGGED_NOW);

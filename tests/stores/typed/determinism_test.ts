@@ -123,6 +123,20 @@ describe("Temporal.Now", () => {
     assert.equal(Temporal.Now.instant, instant);
   });
 
+  it("does not fail an unrelated handler if its functions are read-only", async () => {
+    const { instant } = Temporal.Now;
+    const realDate = Date;
+    const unrelated = defineStateMachine({}).command("run", () => 1);
+    Object.defineProperty(Temporal.Now, "plainDateISO", { writable: false });
+    try {
+      assert.equal(await testStateMachine(unrelated).client.run(), 1);
+    } finally {
+      Object.defineProperty(Temporal.Now, "plainDateISO", { writable: true });
+    }
+    assert.equal(Temporal.Now.instant, instant);
+    assert.equal(Date, realDate);
+  });
+
   it("has values that the state refuses, instead of storing an empty object", async () => {
     const store = defineStateMachine({ at: null as unknown })
       .command("store", (state) => void (state.at = Temporal.Now.instant()));
