@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { after, before, describe, it } from "node:test";
+import { after, before, beforeEach, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 
 const bootstrap = fileURLToPath(new URL("../../scripts/bootstrap.mjs", import.meta.url));
@@ -19,6 +19,10 @@ describe("bootstrap", () => {
 
   function writeLock(path: string, packages: Record<string, unknown>): void {
     writeFileSync(join(root, path), JSON.stringify({ packages }));
+  }
+
+  function requireNode(node: string): void {
+    writeFileSync(join(root, "package.json"), JSON.stringify({ engines: { node } }));
   }
 
   /** Runs the script with these packages recorded as installed. Returns true if it ran `npm ci`. */
@@ -47,7 +51,16 @@ describe("bootstrap", () => {
     const bun = '#!/bin/sh\n[ "$1" = --version ] || echo bun "$2"\n';
     writeFileSync(join(root, "node_modules/bun/bin/bun.exe"), bun, { mode: 0o755 });
   });
+  beforeEach(() => requireNode(">=26.0.0"));
   after(() => rmSync(root, { recursive: true }));
+
+  it("refuses a Node that is older than package.json requires", () => {
+    requireNode(">=1000.0.0");
+    const words = [join(root, "scripts/bootstrap.mjs"), "scripts/it.ts"];
+    const { status, stdout, stderr } = spawnSync("node", words, { encoding: "utf8" });
+    assert.deepEqual([status, stdout], [2, ""]);
+    assert.match(stderr, />=1000\.0\.0/);
+  });
 
   it("skips the installation if the packages are up to date", () => {
     assert.equal(installs({ bun: wanted.bun, "bun-here": own }), false);

@@ -48,10 +48,9 @@ describe("alignColumns", () => {
 });
 
 describe("displayWidth", () => {
-  it("measures a long text in parts, without splitting a character", (t) => {
-    const segment = t.mock.method(Intl.Segmenter.prototype, "segment");
+  it("measures a long text without splitting a character", () => {
     assert.equal(displayWidth(`a${"𠮷".repeat(1_500)}`), 3_001);
-    assert.equal(segment.mock.callCount(), 2);
+    assert.equal(displayWidth("👩‍💻".repeat(1_500)), 3_000);
   });
 
   it("agrees with string-width in and around the ranges that it measures itself", () => {
