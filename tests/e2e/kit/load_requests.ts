@@ -71,7 +71,10 @@ function http(
       signal.removeEventListener("abort", end);
       const status = Number(start.slice("HTTP/1.1 ".length, "HTTP/1.1 200".length));
       const hasFailedInBody = /"type":"error"|event: problem|"answer_forgotten"/.test(start);
-      const isRefused = start === "" || HTTP_REFUSALS.includes(status) || hasFailedInBody;
+      // A SQL request that would exceed the memory limit has status 400.
+      const lacksMemory = start.includes('"code":"SQLITE_NOMEM"');
+      const isRefused = start === "" || HTTP_REFUSALS.includes(status) || hasFailedInBody ||
+        lacksMemory;
       if (isRefused) reject(new Refusal(`${line}: ${start}`));
       else if (status < 300) resolve();
       else reject(new Error(`${line}: ${start}`));
