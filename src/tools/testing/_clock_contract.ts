@@ -117,6 +117,9 @@ export const clockContract: readonly ContractTest[] = [
   contractTest("defer runs after the events that are ready", async (harness) => {
     const { clock } = harness.runtime;
     const pairs = await Promise.all(Array.from({ length: 8 }, () => connectPair(harness)));
+    // Deno may report the first data of a new socket in an iteration of its own.
+    for (const { client } of pairs) client.stream.write(new Uint8Array(10));
+    await Promise.all(pairs.map(({ server }) => server.waitForBytes(10)));
     let events = 0;
     let deferred = 0;
     for (const { server } of pairs) {
@@ -130,7 +133,7 @@ export const clockContract: readonly ContractTest[] = [
     clock.defer(() => {
       for (const { client } of pairs) client.stream.write(new Uint8Array(10));
     });
-    await Promise.all(pairs.map(({ server }) => server.waitForBytes(10)));
+    await Promise.all(pairs.map(({ server }) => server.waitForBytes(20)));
     while (deferred === 0) await new Promise<void>((resolve) => clock.defer(resolve));
     assert.equal(deferred, pairs.length, "defer ran between events that were ready together");
     for (const { client, server, listener } of pairs) {
