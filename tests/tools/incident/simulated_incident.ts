@@ -5,7 +5,7 @@
  */
 import { type IncidentTurn, openIncident } from "../../../src/tools/incident/incident_file.ts";
 import type { RecorderData } from "../../../src/tools/incident/make_incident.ts";
-import { BLACK_BOX_BYTES_DEFAULT } from "../../../src/base/limits.ts";
+import { BLACK_BOX_BYTES_DEFAULT, SPACE_RETRY_MS_MAX } from "../../../src/base/limits.ts";
 import type { SubjectContext } from "../../../src/tools/simulator/clients/workload.ts";
 import { simulate } from "../../../src/tools/simulator/simulation.ts";
 import type {
@@ -32,6 +32,10 @@ export async function recordSeed(
     drain,
   });
   const { world: { scheduler }, cluster } = context!;
+  // The recorder's file does not grow until its node has noticed that the disk has space again.
+  const hasSpace = (): boolean =>
+    cluster.nodes.every(({ running }) => !running?.status().noteCodes?.includes("disk_full"));
+  await scheduler.run({ untilMs: scheduler.nowMs + SPACE_RETRY_MS_MAX, until: hasSpace });
   // The recorder saves the last turns only when further turns follow.
   await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
   const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>

@@ -187,6 +187,8 @@ const KEPT_SEEDS = [
   33015,
   // A pre-vote response from a gap arrives 3.6 seconds later.
   33767,
+  // A disk is full until the end of the faults.
+  3576,
 ];
 
 describe("a simulated incident", () => {
