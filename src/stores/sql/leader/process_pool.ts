@@ -11,6 +11,8 @@
  * - `private`: has one stream that cannot leave it, usually because of temporary objects.
  *
  * The first process of each purpose always starts. A further one must fit within the memory limit.
+ * If memory is short, a further reader gets work only while the others are stalled, and unused
+ * processes soon end, because each keeps the memory of its earlier statements.
  *
  * @module
  */
@@ -37,6 +39,8 @@ const MEAN_RUN_TASKS = 256;
 /** The first task also waits for the process to start. */
 const START_MS = 1_000;
 const START_RETRY_MS = 5_000;
+/** An unused process ends after this time. */
+const IDLE_MS = { usual: 60_000, shortOfMemory: 500 };
 /** Beyond this number, a stream that cannot leave its process shares it with other requests. */
 const PRIVATE_PROCESSES_MAX = 8;
 /** The memory of a process that runs ordinary statements. */
@@ -105,8 +109,12 @@ export class ProcessPool {
     if (call.hasLackedMemory) return this.#pickLoneReader(call);
     const { needsIdleProcess, arrivedMs } = call;
     let leastLoaded: Worker | null = null;
+    let isOtherWorking = false;
     for (const worker of this.workers) {
-      if (worker.purpose !== "reads" || !worker.hasReported || !this.hasRoom(worker)) continue;
+      if (worker.purpose !== "reads" || worker.isKilled) continue;
+      if (isOtherWorking && !this.#hasMemoryForProcess) break;
+      isOtherWorking ||= !this.isStalled(worker);
+      if (!worker.hasReported || !this.hasRoom(worker)) continue;
       const isFree = needsIdleProcess
         ? worker.tasks.length === 0
         : this.runningMs(worker) < BUSY_MS;
@@ -114,6 +122,7 @@ export class ProcessPool {
       if (backlogMs(worker) < BACKLOG_MS) return worker;
       if (leastLoaded === null || backlogMs(worker) < backlogMs(leastLoaded)) leastLoaded = worker;
     }
+    if (isOtherWorking && !this.#hasMemoryForProcess) return leastLoaded;
     const readers = this.#withPurpose("reads");
     if (leastLoaded !== null) {
       // One process uses only one core. The read does not wait for the second process to start.
@@ -209,6 +218,15 @@ export class ProcessPool {
 
   isStalled(worker: Worker): boolean {
     return this.runningMs(worker) >= STALL_MS;
+  }
+
+  /** True if the process has had no report for so long that its memory should be freed. */
+  hasExpired(worker: Worker, nowMs: number): boolean {
+    const idleMs = nowMs - worker.sinceMs;
+    if (idleMs >= IDLE_MS.usual) return true;
+    if (idleMs < IDLE_MS.shortOfMemory || worker === this.writer) return false;
+    // Without the first reader, every occasional read would wait for the start of a process.
+    return worker !== this.#withPurpose("reads")[0] && !this.#hasMemoryForProcess;
   }
 
   kill(worker: Worker): void {

@@ -10,7 +10,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
-import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
+import { parseShortage } from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
@@ -337,6 +337,11 @@ export class Scheduler {
     return this.lock.worker !== null || !this.#owner.committer.isConfirmed(this.writtenPosition, 0);
   }
 
+  /** True if a call waits for a process, or a process that has not exited has a task. */
+  get #isBusy(): boolean {
+    return !this.pool.isIdle || Object.values(this.#queues).some(({ size }) => size > 0);
+  }
+
   /**
    * A stale read needs no proof of leadership. For a lease read, the lease proves that the applied
    * state is the latest one now, after the call has arrived. It may therefore end during the run.
@@ -659,9 +664,9 @@ export class Scheduler {
   #onWorkerExit(worker: Worker, reason: string): void {
     if (!worker.isKilled) {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
-      worker.hasYielded = worker.killCause === null && exceededLimitOf(reason) !== null;
+      worker.hasYielded = worker.killCause === null && parseShortage(reason) !== null;
       // The statement may have caused the crash, so it does not run again.
-      blameRunningTask(worker, processEnded(reason));
+      blameRunningTask(worker, processEnded(reason, this.#isBusy || worker.tasks.length > 1));
       if (reason === BUS_ERROR) this.#parts.machine.files.context.checkSpace?.();
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.

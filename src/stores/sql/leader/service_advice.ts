@@ -5,7 +5,10 @@
  */
 import type { RefusedError } from "../../../base/errors.ts";
 import { NoQuorumError, NotFoundError } from "../../../base/errors.ts";
-import { exceededLimitOf } from "../../../base/runtime/shared/process/memory_shortage.ts";
+import {
+  type MemoryShortage,
+  parseShortage,
+} from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { formatDuration, formatSize } from "../../../core/config/units.ts";
 import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
@@ -209,16 +212,27 @@ const MAPPED_FILE_FAILED: SqlFailure = {
     `${ROLLED_BACK} Free space on the leader's disk, or check that disk.`,
 };
 
-export function processEnded(reason: string): SqlFailure {
+/** A request that has grown by this share of the memory limit is at fault, even on a busy node. */
+const LARGE_GROWTH_SHARE = 1 / 4;
+
+/** `isBusy` is true if the node has other SQL requests. */
+export function processEnded(reason: string, isBusy: boolean): SqlFailure {
   if (reason === BUS_ERROR) return MAPPED_FILE_FAILED;
-  const limitBytes = exceededLimitOf(reason);
-  if (limitBytes !== null) return outOfMemory(limitBytes);
+  const shortage = parseShortage(reason);
+  if (shortage !== null) return outOfMemory(shortage, isBusy);
   const [, detail] = /^SQLITE_NOMEM: (.*)/.exec(reason) ?? [];
   if (detail === undefined) return unavailable(`A SQLite process ended unexpectedly: ${reason}`);
   return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };
 }
 
-function outOfMemory(limitBytes: number): SqlFailure {
+function outOfMemory({ limitBytes, growthBytes }: MemoryShortage, isBusy: boolean): SqlFailure {
+  const mayFitLater = isBusy && growthBytes < LARGE_GROWTH_SHARE * limitBytes;
+  if (mayFitLater) {
+    return unavailable(
+      `The request does not fit within the server's memory limit of ${formatSize(limitBytes)} ` +
+        "while other requests are running",
+    );
+  }
   return {
     code: "SQLITE_NOMEM",
     message: "The request needs more memory than the server has free within its limit of " +

@@ -53,7 +53,6 @@ const LONG_WRITE_MS = 200;
  * earlier sync finds the failure before the system drops those pages from its cache.
  */
 const WAL_SYNC_MS = 20_000;
-const PROCESS_IDLE_MS = 60_000;
 /** A write fails after this time if it still waits for the node to free disk space. */
 const WRITE_WAIT_MS = 10_000;
 
@@ -169,7 +168,7 @@ export class Watchdog {
     }
     if (!worker.hasReported) return;
     if (runningMs >= ABANDONED_RUN_MS) scheduler.withdrawAbandonedWrites(worker);
-    if (!scheduler.pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
+    if (!scheduler.pool.isStalled(worker) && !scheduler.pool.hasExpired(worker, nowMs)) return;
     scheduler.moveQueuedReads(worker);
     if (worker.streams.size === 0 && !scheduler.mayBeWriting(worker)) scheduler.pool.kill(worker);
   }

@@ -96,6 +96,19 @@ describe("ProcessPool near its memory limit", () => {
     assert.deepEqual([256, 512].map(canAddThird), [false, true]);
   });
 
+  it("starts no second reader for a backlog, and gives an existing one no more work", () => {
+    const { memory, load, queued } = createPool({}, 256);
+    memory.otherProcessBytes = 200 * MIB;
+    load();
+    assert.deepEqual(queued(), [60]);
+    memory.otherProcessBytes = 100 * MIB;
+    load();
+    assert.deepEqual(queued().map((count) => count > 20), [true, true]);
+    memory.otherProcessBytes = 200 * MIB;
+    load();
+    assert.deepEqual(queued(), [60, 0]);
+  });
+
   it("queues a large request behind another task only if its copies fit", () => {
     const { pool, memory, load, readers } = createPool();
     const call = { body: new Uint8Array(2 * MIB) } as PipelineCall;

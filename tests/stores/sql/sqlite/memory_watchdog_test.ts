@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { exceededLimitOf } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
+import { parseShortage } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
 import { MIB } from "../../../kit/manual_memory.ts";
 import { needsLinux } from "../../../kit/tools.ts";
 import { Child, skip as lacksSqlite, withChild } from "./child_kit.ts";
@@ -11,6 +11,8 @@ const NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n 
 /** Both take long enough for many checks. The second one builds a text of 60 MB. */
 const SLOW = `${NUMBERS} SELECT count(*) FROM n`;
 const GROWING = `${NUMBERS} SELECT length(group_concat(hex(zeroblob(100)), '')) FROM n`;
+/** Holds two copies of a value of 4.5 MB during the slow part. */
+const GROWING_LITTLE = `${NUMBERS} SELECT length(max(iif(i = 1, randomblob(4500000), 0))) FROM n`;
 
 /** Runs a test with a process in a group that uses 250 of 256 MiB. */
 function inReserve(
@@ -44,7 +46,7 @@ describe("The watchdog of a SQLite process", () => {
     inReserve(async (child) => {
       await child.expect([[SLOW, "300000"]]);
       await assert.rejects(child.run([GROWING]));
-      assert.equal(exceededLimitOf(await child.exited), 256 * MIB);
+      assert.equal(parseShortage(await child.exited)?.limitBytes, 256 * MIB);
     }),
   );
 
@@ -55,7 +57,17 @@ describe("The watchdog of a SQLite process", () => {
       setUse(225 * MIB);
       await child.expect([[SLOW, "300000"]]);
       await assert.rejects(child.run([GROWING], { yieldsEarly: true }));
-      assert.equal(exceededLimitOf(await child.exited), 256 * MIB);
+      assert.equal(parseShortage(await child.exited)?.limitBytes, 256 * MIB);
+    }),
+  );
+
+  it(
+    "ends a statement that grows only a little, if very little memory is free",
+    { skip },
+    inReserve(async (child) => {
+      await child.expect([[SLOW, "300000"]]);
+      await assert.rejects(child.run([GROWING_LITTLE]));
+      assert.ok(parseShortage(await child.exited)!.growthBytes < 16 * MIB);
     }),
   );
 

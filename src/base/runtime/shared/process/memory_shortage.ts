@@ -4,10 +4,21 @@
  * @module
  */
 
-/** The limit in bytes follows. */
-export const MEMORY_SHORTAGE = "The node is close to its memory limit, which in bytes is ";
+export interface MemoryShortage {
+  readonly limitBytes: number;
+  /** How much the process had grown. */
+  readonly growthBytes: number;
+}
 
-/** Returns the memory limit that an exit reason names, or null for any other reason. */
-export function exceededLimitOf(reason: string): number | null {
-  return reason.startsWith(MEMORY_SHORTAGE) ? parseInt(reason.slice(MEMORY_SHORTAGE.length)) : null;
+const REASON = /^The node is close to its memory limit of (\d+) bytes, .* grown by (\d+) bytes/;
+
+export function formatShortage({ limitBytes, growthBytes }: MemoryShortage): string {
+  return `The node is close to its memory limit of ${limitBytes} bytes, and the process has ` +
+    `grown by ${growthBytes} bytes`;
+}
+
+/** Returns null for any other exit reason. */
+export function parseShortage(reason: string): MemoryShortage | null {
+  const match = REASON.exec(reason);
+  return match && { limitBytes: Number(match[1]), growthBytes: Number(match[2]) };
 }
