@@ -22,7 +22,6 @@ export class UnsentResponses {
   readonly #budgets: MemoryBudgets;
   readonly #buffers: ConnectionBuffers;
   #estimatedBytes = 0;
-  /** The results that wait in the driver, and so are in no connection's buffer yet. */
   #heldBytes = 0;
   /** A gateway buffers a response after the current task, so a second measurement would miss it. */
   #isMeasuredInThisTurn = false;
@@ -31,6 +30,11 @@ export class UnsentResponses {
     this.#clock = clock;
     this.#budgets = budgets;
     this.#buffers = buffers;
+  }
+
+  /** The responses that wait in the driver or are being encoded, and so are in no buffer yet. */
+  get heldBytes(): number {
+    return this.#heldBytes;
   }
 
   /** True if one more response of any size may be sent. */

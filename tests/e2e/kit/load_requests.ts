@@ -42,6 +42,7 @@ const HTTP_REFUSALS = [413, 429, 503, 507];
 const GRPC_REFUSALS = ["4", "8", "11", "14"];
 
 const textOf = (bytes: number): string => "x".repeat(bytes);
+const base64Of = (data: string | Buffer): string => Buffer.from(data).toString("base64");
 const jsonOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
 
 /** Sends each request on its own connection. A stream of events lasts until the burst ends. */
@@ -71,10 +72,7 @@ function http(
       signal.removeEventListener("abort", end);
       const status = Number(start.slice("HTTP/1.1 ".length, "HTTP/1.1 200".length));
       const hasFailedInBody = /"type":"error"|event: problem|"answer_forgotten"/.test(start);
-      // A SQL request that would exceed the memory limit has status 400.
-      const lacksMemory = start.includes('"code":"SQLITE_NOMEM"');
-      const isRefused = start === "" || HTTP_REFUSALS.includes(status) || hasFailedInBody ||
-        lacksMemory;
+      const isRefused = start === "" || HTTP_REFUSALS.includes(status) || hasFailedInBody;
       if (isRefused) reject(new Refusal(`${line}: ${start}`));
       else if (status < 300) resolve();
       else reject(new Error(`${line}: ${start}`));
@@ -126,6 +124,14 @@ function sameGrpc(method: string, messageOf: (burst: Burst) => Uint8Array): Requ
   };
 }
 
+function etcdJson(path: string, requestOf: (burst: Burst) => object): RequestKind {
+  return sameHttp((burst) => ({
+    port: burst.ports.etcd,
+    line: `POST /v3/${path}`,
+    body: jsonOf(requestOf(burst)),
+  }));
+}
+
 const pageOf = (path: string): RequestKind =>
   sameHttp(({ ports }) => ({ port: ports.page, line: `GET ${path}` }));
 
@@ -171,11 +177,19 @@ const KEYS: Record<string, RequestKind> = {
     "Watch/Watch",
     (burst) => encodeMessage(WatchRequest, { createRequest: { key: keyOf(burst) } }),
   ),
-  etcdJsonRead: sameHttp((burst) => ({
-    port: burst.ports.etcd,
-    line: "POST /v3/kv/range",
-    body: jsonOf({ key: keyOf(burst).toString("base64") }),
-  })),
+  etcdJsonWrite: etcdJson(
+    "kv/put",
+    (burst) => ({ key: base64Of(keyOf(burst)), value: base64Of(Buffer.alloc(burst.bytes)) }),
+  ),
+  etcdJsonRead: etcdJson("kv/range", (burst) => ({ key: base64Of(keyOf(burst)) })),
+  etcdJsonRange: etcdJson(
+    "kv/range",
+    () => ({ key: base64Of("item/"), range_end: base64Of("item0") }),
+  ),
+  etcdJsonWatch: etcdJson(
+    "watch",
+    (burst) => ({ create_request: { key: base64Of(keyOf(burst)) } }),
+  ),
   page: pageOf("/live/keys?prefix=item/"),
 };
 

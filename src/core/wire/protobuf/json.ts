@@ -26,13 +26,19 @@ const LONG_INTEGER = /(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
+/** Longer bytes are encoded in parts. This is a multiple of 3, so that only the last has padding. */
+const PART_BYTES = 48 * 1024;
+/** Items of this average size are encoded one by one, because a few of them may be very large. */
+const LARGE_ITEM_BYTES = 4 * 1024;
+
 type Values = Record<string, unknown>;
 
 const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>();
 
 /**
- * Encodes a message as JSON text, in parts. Yields one string for each chunk of
- * {@linkcode EncodedItems}, so that the caller can do other work between chunks.
+ * Encodes a message as JSON text, in parts. A part has at most one chunk of
+ * {@linkcode EncodedItems}, or a piece of a large value, so that the caller can do other work
+ * between parts.
  */
 export function* jsonChunks<Value>(
   type: MessageType<Value>,
@@ -65,9 +71,11 @@ function* encodedItemsToJson(
   let before = "";
   for (const chunk of chunks) {
     const items = (decodeMessage(type, chunk) as Values)[field.name] as readonly unknown[];
-    const text = JSON.stringify(items.map((item) => itemToJson(field, item))).slice(1, -1);
-    if (text !== "") yield before + text;
-    before ||= text && ",";
+    if (items.length === 0) continue;
+    yield before;
+    before = ",";
+    if (chunk.length >= LARGE_ITEM_BYTES * items.length) yield* itemJsonChunks(field, items);
+    else yield JSON.stringify(items.map((item) => itemToJson(field, item))).slice(1, -1);
   }
 }
 
@@ -78,8 +86,17 @@ function* itemJsonChunks(
   for (const [index, item] of items.entries()) {
     if (index > 0) yield ",";
     if (field.kind === "message") yield* jsonChunks(field.message!(), item as Values);
+    else if (field.kind === "bytes") yield* bytesJsonChunks(item as Uint8Array);
     else yield JSON.stringify(itemToJson(field, item));
   }
+}
+
+function* bytesJsonChunks(bytes: Uint8Array): Generator<string, void, void> {
+  yield '"';
+  for (let at = 0; at < bytes.length; at += PART_BYTES) {
+    yield toBase64(bytes.subarray(at, at + PART_BYTES));
+  }
+  yield '"';
 }
 
 /** Converts a message to input for `JSON.stringify`. Does not support {@linkcode EncodedItems}. */

@@ -162,7 +162,8 @@ class NodeAdapter implements EtcdNode {
   }
 
   get heldBytes(): number {
-    return this.#host.port.memory.heldBytes;
+    const { heldBytes, responses } = this.#host.port.memory;
+    return heldBytes + responses.heldBytes;
   }
 
   get budgets(): EtcdNode["budgets"] {

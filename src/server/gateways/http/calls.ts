@@ -107,7 +107,7 @@ export interface HttpExchange extends IncomingRequest {
   respond(status: number, contentType: string, body: ResponseBody): void;
   /** Starts a streaming response, which continues until `end` is called. */
   beginStream(status: number, contentType: string): void;
-  write(chunk: string | Uint8Array): void;
+  write(body: ResponseBody): void;
   end(): void;
   listen(listener: ExchangeListener): void;
 }

@@ -25,7 +25,7 @@ export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status">
   readonly watchProgressMs: number;
   /** The memory limit for events that watches have missed. Default: `WATCHES_MISSED_BYTES_MAX`. */
   readonly missedBytesMax?: number | undefined;
-  /** The memory in use for all client connections. */
+  /** The memory in use for all client connections, and for the responses that are being encoded. */
   readonly heldBytes: number;
   readonly budgets: MemoryBudgets;
   readonly responses?: UnsentResponses | undefined;

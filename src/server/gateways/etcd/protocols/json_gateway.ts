@@ -8,11 +8,15 @@
  * @module
  */
 import { ProtocolError } from "../../../../base/errors.ts";
-import { nextTurn } from "../../../../base/runtime/next_turn.ts";
-import type { Clock } from "../../../../base/runtime/runtime.ts";
-import { fromJson, jsonChunks, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
+import { fromJson, parseJson } from "../../../../core/wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
-import { type HttpExchange, type HttpResponse, type Tally, TEXT_TYPE } from "../../http/calls.ts";
+import {
+  type HttpExchange,
+  type HttpResponse,
+  type ResponseBody,
+  type Tally,
+  TEXT_TYPE,
+} from "../../http/calls.ts";
 import { RESENDING_DENO_FIX, resendRefusal } from "../../http/http1/resending_clients.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
@@ -26,6 +30,7 @@ import type {
 import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_error.ts";
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { HEALTH_PAGES } from "./health_pages.ts";
+import { encodeResponse, encodeResultLine } from "./json_response.ts";
 import { PromisedReply } from "./promised_reply.ts";
 import { invalidError, toEtcdError } from "../cluster/refusal.ts";
 
@@ -46,11 +51,7 @@ const HTTP_STATUS: Readonly<Partial<Record<GrpcStatus, number>>> = {
   [GRPC_STATUS.unavailable]: 503,
 };
 
-/** JSON characters to generate between yields to the event loop. This takes a few milliseconds. */
-const TURN_CHARACTERS = 256 * 1024;
-
 const decoder = new TextDecoder();
-const encoder = new TextEncoder();
 
 export interface JsonContext extends CallContext {
   metrics(): Promise<HttpResponse>;
@@ -130,21 +131,6 @@ export function sendError(exchange: HttpExchange, { status, message }: EtcdError
   exchange.respond(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
 }
 
-/** Encodes the strings as UTF-8 chunks, and yields to the event loop after each chunk. */
-async function encodeChunks(parts: Iterable<string>, clock: Clock): Promise<readonly Uint8Array[]> {
-  const written: Uint8Array[] = [];
-  let text = "";
-  for (const part of parts) {
-    text += part;
-    if (text.length < TURN_CHARACTERS) continue;
-    written.push(encoder.encode(text));
-    text = "";
-    await nextTurn(clock);
-  }
-  written.push(encoder.encode(text));
-  return written;
-}
-
 async function handleUnary(
   exchange: HttpExchange,
   client: EtcdClient,
@@ -154,10 +140,11 @@ async function handleUnary(
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
   try {
     const request = await readRequest(exchange, call.request);
-    if (call.isUnsafeToRepeat?.(request)) checkIsSentOnce(exchange);
-    const response = await reply.run(client, request);
-    const text = await encodeChunks(jsonChunks(call.response, response), client.node.clock);
-    exchange.respond(200, JSON_TYPE, text);
+    const isWrite = call.isUnsafeToRepeat?.(request) === true;
+    if (isWrite) checkIsSentOnce(exchange);
+    const value = await reply.run(client, request);
+    const response = { type: call.response, value, mayRefuse: !isWrite };
+    exchange.respond(200, JSON_TYPE, await encodeResponse(client.node, response));
     tally.end(GRPC_STATUS.ok);
   } catch (error) {
     if (reply.aborted) return tally.end(GRPC_STATUS.cancelled);
@@ -212,7 +199,7 @@ class StreamHandler implements ResponseStream<unknown> {
 
   send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
     const merged = shared === undefined ? response : { ...response, ...shared.value };
-    this.#write({ result: toJson(this.#stream.response, merged) });
+    this.#write(encodeResultLine(this.#stream.response, merged));
   }
 
   finish(error: Error | null): void {
@@ -220,17 +207,17 @@ class StreamHandler implements ResponseStream<unknown> {
     const known = error === null ? null : toEtcdError(error);
     if (known !== null && !this.#hasSentHeaders) sendError(this.#exchange, known);
     else {
-      if (known !== null) this.#write({ error: errorLine(known) });
+      if (known !== null) this.#write(errorLine(known));
       this.#sendHeadersOnce();
       this.#exchange.end();
     }
     this.#end(known?.status ?? GRPC_STATUS.ok);
   }
 
-  #write(line: unknown): void {
+  #write(line: ResponseBody): void {
     if (this.#isFinished) return;
     this.#sendHeadersOnce();
-    this.#exchange.write(`${JSON.stringify(line)}\n`);
+    this.#exchange.write(line);
   }
 
   #sendHeadersOnce(): void {
@@ -253,6 +240,7 @@ class StreamHandler implements ResponseStream<unknown> {
 }
 
 /** The error must go in the body, because HTTP status 200 has already been sent. */
-function errorLine({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
-  return { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
+function errorLine({ status, message }: EtcdError): string {
+  const error = { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
+  return `${JSON.stringify({ error })}\n`;
 }

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { toBytes } from "../../../../base/checks.ts";
 import { VALUE_BYTES_MAX, WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
 import type { ExchangeListener, HttpExchange, ResponseBody } from "../calls.ts";
 import { bodyChunks, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
@@ -39,8 +38,8 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     this.#writeResponseHeaders(status, contentType, null);
   }
 
-  write(chunk: string | Uint8Array): void {
-    this.#send([toBytes(chunk)]);
+  write(body: ResponseBody): void {
+    this.#send(bodyChunks(body));
   }
 
   end(): void {
