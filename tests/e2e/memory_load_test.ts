@@ -10,7 +10,7 @@ import { type ClientHttp2Session, connect } from "node:http2";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { acquireLock, RaftError } from "../../mod.ts";
+import { acquireLock, type KeyValueClient, RaftError } from "../../mod.ts";
 import { sqlFetch } from "../../src/server/sql/mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { IS_FULL_RUN, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
@@ -171,13 +171,27 @@ function throwUnlessRefusal(error: unknown): void {
   if (!isRefusal) throw error;
 }
 
+async function fillUntilRefused(keys: KeyValueClient): Promise<void> {
+  const value = new Uint8Array(16_384);
+  let count = 0;
+  const fill = async (): Promise<never> => {
+    for (;;) await keys.put(`filled/${count++}`, value);
+  };
+  await Promise.all(Array.from({ length: 30 }, () => assert.rejects(fill, { code: "refused" })));
+}
+
 async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[]): Promise<void> {
   const loaded = new LoadedCluster(store, cluster);
   await loaded.start();
   const keys = (await cluster.client()).store;
   const lock = store === "typed" ? null : await acquireLock(keys, "lock", { ttlMs: LOCK_TTL_MS });
+  // The state becomes largest if it grows first, while the nodes have compiled little code.
+  if (store === "keys") await fillUntilRefused(keys);
   const plannedRounds = planRounds(store, new Prng(SEED).fork(store));
-  for (let round = 0; round < LOAD_MS_PER_STORE / ROUND_MS; round += 1) {
+  const roundCount = LOAD_MS_PER_STORE / ROUND_MS;
+  for (let round = 0; round < roundCount; round += 1) {
+    // A full node rejects most writes, so the second half has room for them.
+    if (store === "keys" && round === roundCount / 2) await keys.deletePrefix("filled/");
     const plans = plannedRounds.next().value;
     rounds.push(JSON.stringify(plans));
     await Promise.all(plans.map((plan) => loaded.runBurst(plan)));

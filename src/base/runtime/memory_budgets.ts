@@ -132,9 +132,9 @@ export class MemoryBudgets {
   }
 
   /** False if messages of this total size would drive the node into its last free memory. */
-  fitsWithCopies(bytes: number): boolean {
+  fitsWithCopies(bytes: number, copies: number = REQUEST_COPIES): boolean {
     if (bytes <= UNCHECKED_BYTES) return true;
-    return REQUEST_COPIES * bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
+    return copies * bytes <= spareMemoryBytes(this.#gauge?.read(), WORK_RESERVE);
   }
 
   /** True if the budget may hold `bytes` in total now. */

@@ -40,6 +40,8 @@ export interface MemoryGauge {
   ownBytes(): number;
   /** Runs a full garbage collection in this process. */
   collectGarbage(): void;
+  /** Frees the compiled code of this process. The runtime compiles it again as it is needed. */
+  discardCompiledCode?(): void;
 }
 
 /** One measurement of a {@linkcode MemoryGauge}. */

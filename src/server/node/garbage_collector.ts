@@ -2,12 +2,15 @@
  * Runs garbage collections on demand, within a tenth of the time. Only `raft start` uses it, because
  * the heap of an embedded node belongs to its application.
  *
+ * If a collection leaves little memory free, the node also discards its compiled code. That code can
+ * still grow after the state has filled the node, as clients use further kinds of requests.
+ *
  * @module
  */
 import { WORK_RESERVE } from "../../base/limits.ts";
 import { REQUEST_COPIES } from "../../base/runtime/memory_budgets.ts";
 import type { Clock, MemoryGauge } from "../../base/runtime/runtime.ts";
-import { spareMemoryBytes } from "../../base/runtime/spare_memory.ts";
+import { reserveBytes, spareMemoryBytes } from "../../base/runtime/spare_memory.ts";
 
 /** The pause after a collection, as a multiple of its duration, and its lower bound. */
 const PAUSE_FACTOR = 9;
@@ -16,10 +19,14 @@ const PAUSE_MS_MIN = 50;
 /** Less growth is not worth an urgent collection. */
 const GROWTH_BYTES_MIN = 4 * 1024 * 1024;
 
+/** Compiling the code again takes CPU time, so it is discarded at most this often. */
+const DISCARD_INTERVAL_MS = 5_000;
+
 export class GarbageCollector {
   readonly #clock: Clock;
   readonly #memory: MemoryGauge;
   #nextMs = -Infinity;
+  #nextDiscardMs = -Infinity;
   /** The lowest use of this process since the last collection. */
   #lowestBytes = Infinity;
   /** This much traffic cannot use up the spare memory. */
@@ -39,6 +46,10 @@ export class GarbageCollector {
     this.#lowestBytes = this.#memory.ownBytes();
     const endMs = this.#clock.nowMs();
     this.#nextMs = endMs + Math.max(PAUSE_FACTOR * (endMs - startMs), PAUSE_MS_MIN);
+    if (endMs >= this.#nextDiscardMs && this.#isNearReserve) {
+      this.#nextDiscardMs = endMs + DISCARD_INTERVAL_MS;
+      this.#memory.discardCompiledCode?.();
+    }
     return true;
   }
 
@@ -59,5 +70,12 @@ export class GarbageCollector {
     this.#uncheckedBytes = growthMax / (2 * REQUEST_COPIES);
     this.#lowestBytes = Math.min(this.#lowestBytes, ownBytes);
     if (ownBytes - this.#lowestBytes >= growthMax) this.collect(undefined, true);
+  }
+
+  /** True if less than twice the reserve is free. */
+  get #isNearReserve(): boolean {
+    const reading = this.#memory.read();
+    if (reading === null) return false;
+    return spareMemoryBytes(reading, WORK_RESERVE) < reserveBytes(reading.limitBytes, WORK_RESERVE);
   }
 }

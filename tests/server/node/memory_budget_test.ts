@@ -19,10 +19,10 @@ import { SEED, sliceOf } from "../../kit/slice.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** A leader with a limit of 144 MiB. The state stops at 72.8 MiB, and the last reserve starts at 80. */
-function leaderOf(machine: VersionAwareMachine) {
+/** With the default limit, the state stops at 72.8 MiB, and the last reserve starts at 80. */
+function leaderOf(machine: VersionAwareMachine, limitMib = 144) {
   const clock = new ManualClock();
-  const memory = new ManualMemory(144 * MIB);
+  const memory = new ManualMemory(limitMib * MIB);
   const store = toStore(machine).memory!;
   const proposals = { pendingCount: 0 };
   const driver = { isLeader: true, term: 1, appliedTerm: 1, appliedIndex: 0, proposals };
@@ -135,6 +135,18 @@ describe("The keys of a leader at its memory limit", () => {
     assert.equal(propose(command), false);
     use(68);
     assert.equal(propose(command), true);
+  });
+
+  it("leave a margin for compiled code only until the node has compiled it", () => {
+    const isAdmitted = [100, 160].map((stateMib) => {
+      const machine = new KeyValueStore();
+      const { use, propose, applyPending } = leaderOf(machine, 256);
+      for (let at = 0; at < stateMib; at += 1) propose(encodeKvCommand(put(`${at}`, MIB)));
+      applyPending();
+      use(170);
+      return propose(encodeKvCommand(put("new", MIB)));
+    });
+    assert.deepEqual(isAdmitted, [true, false]);
   });
 
   it("share the budget with the table of chosen request ids", () => {

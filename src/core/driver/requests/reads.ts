@@ -7,8 +7,8 @@
  * Queries of all consistency levels share one time slice. After the slice is used up, the remaining
  * queries wait until other events, such as heartbeats, have been processed.
  *
- * If clients have not read enough of their responses, a large result is discarded. Its query waits,
- * and runs again later.
+ * If clients have not read enough of their responses, or the node is at its memory limit, a large
+ * result is discarded. Its query waits, and runs again later.
  *
  * @module
  */
@@ -78,6 +78,8 @@ const TIMED_QUERY_STRIDE = 31;
 /** How often the queries that wait for memory are checked, and how long after arrival they fail. */
 const MEMORY_CHECK_MS = 2;
 const MEMORY_WAIT_MS_MAX = 4_000;
+/** The memory for encoding and sending a result, as a multiple of its size. */
+const RESULT_COPIES = 3;
 
 type ReadsOptions =
   & Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs" | "budgets" | "responses">
@@ -488,7 +490,9 @@ export class Reads {
     if (result.length > SMALL_MESSAGE_BYTES && responses !== undefined) {
       const hasWaited = "resultBytes" in query;
       const isNext = hasWaited || this.#deferredQueries.size === 0;
-      if (!isNext || !responses.hasRoom("unsentReads")) return this.#defer(query, result.length);
+      if (!isNext || !this.#hasMemoryToSend(result.length)) {
+        return this.#defer(query, result.length);
+      }
       responses.add(result.length);
     }
     const servedBy = this.#options.consensus.nodeId;
@@ -506,6 +510,11 @@ export class Reads {
         rejectWithNoQuorum([query], "the cluster has not confirmed this node's state");
       },
     });
+  }
+
+  #hasMemoryToSend(resultBytes: number): boolean {
+    return this.#options.responses!.hasRoom("unsentReads") &&
+      this.#budgets.fitsWithCopies(resultBytes, RESULT_COPIES);
   }
 
   #defer(query: Query, resultBytes: number): void {
@@ -534,13 +543,13 @@ export class Reads {
     while (this.#deferredQueries.size > 0 && bytes < this.#sliceBytesMax) {
       const query = this.#deferredQueries.peek();
       const isLate = nowMs - query.arrivedAtMs >= MEMORY_WAIT_MS_MAX;
-      const hasRoom = this.#options.responses!.hasRoom("unsentReads");
+      const hasRoom = this.#hasMemoryToSend(query.resultBytes);
       if (!hasRoom && !isLate) break;
       this.#deferredQueries.take();
       if (hasRoom) {
         bytes += query.resultBytes;
         this.#readyQueries.addAll([query]);
-      } else rejectAsOverloaded(query, "unread responses use too much of the node's memory");
+      } else rejectAsOverloaded(query, "the node has no free memory for its result");
     }
     if (bytes === 0) return;
     this.hasQueries = true;

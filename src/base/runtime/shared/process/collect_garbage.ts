@@ -13,6 +13,11 @@ export function collectGarbage(): void {
   (collect ??= findCollector())();
 }
 
+/** Takes effect after the current task. Does nothing on V8, which frees unused code by itself. */
+export function discardCompiledCode(): void {
+  (globalThis as { Bun?: { shrink?(): void } }).Bun?.shrink?.();
+}
+
 function findCollector(): () => void {
   const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } };
   if (Bun !== undefined) return () => Bun.gc(true);

@@ -12,7 +12,7 @@
 import { orElse } from "../../../or_else.ts";
 import { fs } from "../../lazy_builtins.ts";
 import type { MemoryGauge, MemoryReading } from "../../runtime.ts";
-import { collectGarbage } from "./collect_garbage.ts";
+import { collectGarbage, discardCompiledCode } from "./collect_garbage.ts";
 
 /** The limits are read again after this time, because an operator can change them. */
 const LIMIT_CACHE_MS = 1_000;
@@ -73,6 +73,10 @@ export class SystemMemory implements MemoryGauge {
   collectGarbage(): void {
     collectGarbage();
     this.#readingAtMs = this.#ownAtMs = -Infinity;
+  }
+
+  discardCompiledCode(): void {
+    discardCompiledCode();
   }
 
   /** Returns the limits from the machine inwards, or none if they are unknown. */
