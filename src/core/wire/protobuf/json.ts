@@ -99,6 +99,23 @@ function* bytesJsonChunks(bytes: Uint8Array): Generator<string, void, void> {
   yield '"';
 }
 
+/** True if {@linkcode jsonChunks} would split a value. Does not support {@linkcode EncodedItems}. */
+export function hasLargeValue<Value>(type: MessageType<Value>, value: Sendable<Value>): boolean {
+  for (const field of type.fields) {
+    const held = (value as Values)[field.name];
+    if (held === undefined || (field.kind !== "bytes" && field.kind !== "message")) continue;
+    if (field.use !== "list") {
+      if (isLargeItem(field, held)) return true;
+    } else if ((held as readonly unknown[]).some((item) => isLargeItem(field, item))) return true;
+  }
+  return false;
+}
+
+function isLargeItem(field: NamedField, item: unknown): boolean {
+  if (field.kind === "bytes") return (item as Uint8Array).length > PART_BYTES;
+  return hasLargeValue(field.message!(), item as Values);
+}
+
 /** Converts a message to input for `JSON.stringify`. Does not support {@linkcode EncodedItems}. */
 export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>): Values {
   const json: Values = {};

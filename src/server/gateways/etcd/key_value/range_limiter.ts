@@ -146,14 +146,15 @@ export class RangeLimiter {
   }
 
   async #untilResponsesDrain(): Promise<void> {
-    const { clock, budgets } = this.#node;
+    const { clock, budgets, responses } = this.#node;
     const heldBytesMax = Math.min(RANGES_HELD_BYTES_MAX, budgets.bytesMax("unsentReads"));
     for (;;) {
       const { heldBytes } = this.#node;
       const isRead = heldBytes <= this.#lastUnreadBytes - READ_BYTES;
       if (isRead) this.#idleChecks = 0;
       if (isRead || heldBytes > this.#lastUnreadBytes) this.#lastUnreadBytes = heldBytes;
-      if (heldBytes <= heldBytesMax || this.#idleChecks >= IDLE_CHECKS_MAX) return;
+      const hasRoom = heldBytes <= heldBytesMax && responses?.hasRoom("unsentResults") !== false;
+      if (hasRoom || this.#idleChecks >= IDLE_CHECKS_MAX) return;
       this.#idleChecks += 1;
       await sleep(clock, CHECK_MS);
     }

@@ -241,6 +241,6 @@ class StreamHandler implements ResponseStream<unknown> {
 
 /** The error must go in the body, because HTTP status 200 has already been sent. */
 function errorLine({ status, message }: EtcdError): string {
-  const error = { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
+  const error = { "grpc_code": status, "http_code": HTTP_STATUS[status] ?? 500, message };
   return `${JSON.stringify({ error })}\n`;
 }

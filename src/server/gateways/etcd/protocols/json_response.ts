@@ -9,7 +9,7 @@
  */
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import { encodeChunks } from "../../../../core/wire/protobuf/binary.ts";
-import { jsonChunks } from "../../../../core/wire/protobuf/json.ts";
+import { hasLargeValue, jsonChunks, toJson } from "../../../../core/wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { totalLength } from "../../http/exchange.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
@@ -59,6 +59,10 @@ export function encodeResultLine<Value>(
   type: MessageType<Value>,
   value: Sendable<Value>,
 ): readonly Uint8Array[] {
+  // Encoding in parts takes several times as long.
+  if (!hasLargeValue(type, value)) {
+    return [encoder.encode(`${JSON.stringify({ result: toJson(type, value) })}\n`)];
+  }
   return [...utf8Chunks(resultLine(jsonChunks(type, value)))];
 }
 
