@@ -15,6 +15,8 @@ interface ConnectionBuffers {
   measure(): number;
   /** Called for each response, because it leaves garbage. */
   onResponse(bytes: number): void;
+  /** False if sending a response would use up the node's last free memory. Default: true. */
+  fitsInMemory?(bytes: number): boolean;
 }
 
 export class UnsentResponses {
@@ -45,6 +47,10 @@ export class UnsentResponses {
     this.#isMeasuredInThisTurn = true;
     this.#clock.defer(() => this.#isMeasuredInThisTurn = false);
     return this.#budgets.fits(budget, this.#estimatedBytes);
+  }
+
+  fitsInMemory(bytes: number): boolean {
+    return this.#buffers.fitsInMemory?.(bytes) ?? true;
   }
 
   add(bytes: number): void {

@@ -7,8 +7,8 @@
  * Queries of all consistency levels share one time slice. After the slice is used up, the remaining
  * queries wait until other events, such as heartbeats, have been processed.
  *
- * If clients have not read enough of their responses, or the node is at its memory limit, a large
- * result is discarded. Its query waits, and runs again later.
+ * If clients have not read enough of their responses, a large result is discarded. Its query waits,
+ * and runs again later.
  *
  * @module
  */
@@ -78,8 +78,6 @@ const TIMED_QUERY_STRIDE = 31;
 /** How often the queries that wait for memory are checked, and how long after arrival they fail. */
 const MEMORY_CHECK_MS = 2;
 const MEMORY_WAIT_MS_MAX = 4_000;
-/** The memory for encoding and sending a result, as a multiple of its size. */
-const RESULT_COPIES = 3;
 
 type ReadsOptions =
   & Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs" | "budgets" | "responses">
@@ -490,8 +488,10 @@ export class Reads {
     if (result.length > SMALL_MESSAGE_BYTES && responses !== undefined) {
       const hasWaited = "resultBytes" in query;
       const isNext = hasWaited || this.#deferredQueries.size === 0;
-      if (!isNext || !this.#hasMemoryToSend(result.length)) {
-        return this.#defer(query, result.length);
+      if (!isNext || !responses.hasRoom("unsentReads")) return this.#defer(query, result.length);
+      // If this query waited, it would hold up the smaller results behind it.
+      if (!responses.fitsInMemory(result.length)) {
+        return rejectAsOverloaded(query, "its result does not fit within the node's memory limit");
       }
       responses.add(result.length);
     }
@@ -510,11 +510,6 @@ export class Reads {
         rejectWithNoQuorum([query], "the cluster has not confirmed this node's state");
       },
     });
-  }
-
-  #hasMemoryToSend(resultBytes: number): boolean {
-    return this.#options.responses!.hasRoom("unsentReads") &&
-      this.#budgets.fitsWithCopies(resultBytes, RESULT_COPIES);
   }
 
   #defer(query: Query, resultBytes: number): void {
@@ -543,13 +538,13 @@ export class Reads {
     while (this.#deferredQueries.size > 0 && bytes < this.#sliceBytesMax) {
       const query = this.#deferredQueries.peek();
       const isLate = nowMs - query.arrivedAtMs >= MEMORY_WAIT_MS_MAX;
-      const hasRoom = this.#hasMemoryToSend(query.resultBytes);
+      const hasRoom = this.#options.responses!.hasRoom("unsentReads");
       if (!hasRoom && !isLate) break;
       this.#deferredQueries.take();
       if (hasRoom) {
         bytes += query.resultBytes;
         this.#readyQueries.addAll([query]);
-      } else rejectAsOverloaded(query, "the node has no free memory for its result");
+      } else rejectAsOverloaded(query, "unread responses use too much of the node's memory");
     }
     if (bytes === 0) return;
     this.hasQueries = true;

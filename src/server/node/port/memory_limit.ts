@@ -31,6 +31,11 @@ const STALLED_CHECKS_MIN = 4;
 /** Closing a connection with less unsent data would not help. */
 const STALLED_BYTES_MIN = 64 * 1024;
 
+/** The memory for encoding and sending a response, as a multiple of its size. */
+const RESPONSE_COPIES = 3;
+/** The reserve has room for the copies of a response of this size. */
+const UNCHECKED_RESPONSE_BYTES = 2 * 1024 * 1024;
+
 const IDLE_BUFFER_BYTES = { min: 1024, max: 64 * 1024 };
 
 interface ReadProgress {
@@ -65,6 +70,7 @@ export class MemoryLimit {
     this.responses = new UnsentResponses(clock, this.budgets, {
       measure: () => this.#measureUnsent(),
       onResponse: (bytes) => this.largeRequests.collector?.onTraffic(bytes),
+      fitsInMemory: (bytes) => this.#fitsResponse(bytes),
     });
     this.largeRequests = new LargeRequests(clock, reports, memory);
     this.#clock = clock;
@@ -110,6 +116,14 @@ export class MemoryLimit {
 
   stop(): void {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
+  }
+
+  /** Always true in an embedded node, which cannot collect its application's garbage. */
+  #fitsResponse(bytes: number): boolean {
+    const { collector } = this.largeRequests;
+    if (collector === null || bytes <= UNCHECKED_RESPONSE_BYTES) return true;
+    const fits = (): boolean => this.budgets.fitsWithCopies(bytes, RESPONSE_COPIES);
+    return fits() || (collector.collect() && fits());
   }
 
   #measureUnsent(): number {

@@ -8,7 +8,7 @@ import {
   READS_WAITING_MAX,
 } from "../../../../src/base/limits.ts";
 import type { LongWork } from "../../../../src/core/state_machine/long_work.ts";
-import { MemoryBudgets, NO_BUDGETS } from "../../../../src/base/runtime/memory_budgets.ts";
+import { MemoryBudgets } from "../../../../src/base/runtime/memory_budgets.ts";
 import type { HeldResponse } from "../../../../src/core/driver/inbox.ts";
 import { UnsentResponses } from "../../../../src/core/driver/unsent_responses.ts";
 import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
@@ -34,11 +34,7 @@ class ReadsWorld {
   #next = 0;
 
   constructor(
-    { answersInParts, responses, budgets = NO_BUDGETS }: {
-      answersInParts?: boolean;
-      responses?: UnsentResponses;
-      budgets?: MemoryBudgets;
-    } = {},
+    { answersInParts, responses }: { answersInParts?: boolean; responses?: UnsentResponses } = {},
   ) {
     this.driver.appliedIndex = 10;
     const random = { uint32: () => 1, fill: (target: Uint8Array) => target };
@@ -47,7 +43,6 @@ class ReadsWorld {
         clock: this.clock,
         random,
         responses,
-        budgets,
         electionTimeoutMs: ELECTION_TIMEOUT_MS,
         consensus: { nodeId: 1 },
         gate: {
@@ -112,25 +107,20 @@ class ReadsWorld {
   }
 }
 
-describe("A large result near the memory limit", () => {
-  it("waits until its copies fit, or fails as an overload, while small results pass", async () => {
-    for (const isFreed of [true, false]) {
-      const [clock, memory] = [new DriverClock(), new ManualMemory(256 * MIB)];
-      memory.otherProcessBytes = 225 * MIB;
-      const budgets = new MemoryBudgets(clock, memory);
-      const emptyBuffers = { measure: () => 0, onResponse: () => {} };
-      const responses = new UnsentResponses(clock, budgets, emptyBuffers);
-      const world = new ReadsWorld({ responses, budgets });
-      world.reads.add({ ...world.makeQuery(), query: new Uint8Array(7 * MIB) });
-      world.add();
-      world.confirm(world.reads.startBatch(), 10);
-      await world.clock.pass(100);
-      assert.deepEqual(world.served, [1]);
-      if (isFreed) memory.otherProcessBytes = 200 * MIB;
-      await world.clock.pass(5_000);
-      const outcome = [world.served, world.failures.get(0)?.code];
-      assert.deepEqual(outcome, isFreed ? [[1, 0], undefined] : [[1], "overloaded"]);
+describe("A result that does not fit into the memory", () => {
+  it("fails as an overload, and holds up no smaller result", () => {
+    const clock = new DriverClock();
+    const responses = new UnsentResponses(clock, new MemoryBudgets(clock, undefined), {
+      measure: () => 0,
+      onResponse: () => {},
+      fitsInMemory: (bytes) => bytes < MIB,
+    });
+    const world = new ReadsWorld({ responses });
+    for (const bytes of [MIB, 8_000]) {
+      world.reads.add({ ...world.makeQuery(), query: new Uint8Array(bytes) });
     }
+    world.confirm(world.reads.startBatch(), 10);
+    assert.deepEqual([world.failures.get(0)?.code, world.served], ["overloaded", [1]]);
   });
 });
 

@@ -8,6 +8,7 @@ import { requestShapeError } from "../../../../src/core/driver/requests/request_
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { Store } from "../../../../src/core/state_machine/store.ts";
+import { GarbageCollector } from "../../../../src/server/node/garbage_collector.ts";
 import { MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
@@ -32,6 +33,17 @@ describe("A node of 256 MiB", () => {
     const { budgets } = smallNode(175);
     const fitting = [budgets.fits("ranges", 8 * MIB), budgets.fits("watches", 8 * MIB)];
     assert.deepEqual(fitting, [true, false]);
+  });
+
+  it("refuses a large response only if its copies do not fit after a collection", () => {
+    const fitting = (usedMib: number, { isEmbedded = false } = {}) => {
+      const { clock, gauge, memory } = smallNode(usedMib);
+      gauge.garbageBytes = 20 * MIB;
+      if (!isEmbedded) memory.largeRequests.collector = new GarbageCollector(clock, gauge);
+      return [2, 7].filter((mib) => memory.responses.fitsInMemory(mib * MIB));
+    };
+    const outcomes = [fitting(210), fitting(235), fitting(235, { isEmbedded: true })];
+    assert.deepEqual(outcomes, [[2, 7], [2], [2, 7]]);
   });
 
   it("counts logged commands until they are applied, and still accepts a renewal", () => {
