@@ -21,6 +21,8 @@ const GROWTH_BYTES_MIN = 4 * 1024 * 1024;
 
 /** Compiling the code again takes CPU time, so it is discarded at most this often. */
 const DISCARD_INTERVAL_MS = 5_000;
+/** Discarding runs a second collection. A larger process would pause for long, and gain little. */
+const DISCARD_PROCESS_BYTES_MAX = 512 * 1024 * 1024;
 
 export class GarbageCollector {
   readonly #clock: Clock;
@@ -45,11 +47,9 @@ export class GarbageCollector {
     this.#memory.collectGarbage();
     this.#lowestBytes = this.#memory.ownBytes();
     const endMs = this.#clock.nowMs();
-    this.#nextMs = endMs + Math.max(PAUSE_FACTOR * (endMs - startMs), PAUSE_MS_MIN);
-    if (endMs >= this.#nextDiscardMs && this.#isNearReserve) {
-      this.#nextDiscardMs = endMs + DISCARD_INTERVAL_MS;
-      this.#memory.discardCompiledCode?.();
-    }
+    const collectionCount = this.#discardCodeIfShort(endMs) ? 2 : 1;
+    const durationMs = collectionCount * (endMs - startMs);
+    this.#nextMs = endMs + Math.max(PAUSE_FACTOR * durationMs, PAUSE_MS_MIN);
     return true;
   }
 
@@ -70,6 +70,14 @@ export class GarbageCollector {
     this.#uncheckedBytes = growthMax / (2 * REQUEST_COPIES);
     this.#lowestBytes = Math.min(this.#lowestBytes, ownBytes);
     if (ownBytes - this.#lowestBytes >= growthMax) this.collect(undefined, true);
+  }
+
+  #discardCodeIfShort(nowMs: number): boolean {
+    const isSmall = this.#lowestBytes <= DISCARD_PROCESS_BYTES_MAX;
+    if (!isSmall || nowMs < this.#nextDiscardMs || !this.#isNearReserve) return false;
+    this.#nextDiscardMs = nowMs + DISCARD_INTERVAL_MS;
+    this.#memory.discardCompiledCode?.();
+    return true;
   }
 
   /** True if less than twice the reserve is free. */

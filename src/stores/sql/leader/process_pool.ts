@@ -40,7 +40,7 @@ const MEAN_RUN_TASKS = 256;
 const START_MS = 1_000;
 const START_RETRY_MS = 5_000;
 /** An unused process ends after this time. */
-const IDLE_MS = { usual: 60_000, shortOfMemory: 500 };
+const IDLE_MS = { usual: 60_000, shortOfMemory: 2_000 };
 /** Beyond this number, a stream that cannot leave its process shares it with other requests. */
 const PRIVATE_PROCESSES_MAX = 8;
 /** The memory of a process that runs ordinary statements. */
@@ -225,8 +225,9 @@ export class ProcessPool {
     const idleMs = nowMs - worker.sinceMs;
     if (idleMs >= IDLE_MS.usual) return true;
     if (idleMs < IDLE_MS.shortOfMemory || worker === this.writer) return false;
-    // Without the first reader, every occasional read would wait for the start of a process.
-    return worker !== this.#withPurpose("reads")[0] && !this.#hasMemoryForProcess;
+    // Without this reader, every occasional read would wait for the start of a process.
+    const nextReader = this.#withPurpose("reads").find((reader) => !this.isStalled(reader));
+    return worker !== nextReader && !this.#hasMemoryForProcess;
   }
 
   kill(worker: Worker): void {

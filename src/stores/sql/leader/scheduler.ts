@@ -665,8 +665,10 @@ export class Scheduler {
     if (!worker.isKilled) {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       worker.hasYielded = worker.killCause === null && parseShortage(reason) !== null;
+      const hasOtherCalls = this.#isBusy || worker.tasks.length > 1;
+      const busyBytes = hasOtherCalls ? this.#parts.host.memory?.ownBytes() ?? 0 : 0;
       // The statement may have caused the crash, so it does not run again.
-      blameRunningTask(worker, processEnded(reason, this.#isBusy || worker.tasks.length > 1));
+      blameRunningTask(worker, processEnded(reason, busyBytes));
       if (reason === BUS_ERROR) this.#parts.machine.files.context.checkSpace?.();
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.

@@ -212,21 +212,25 @@ const MAPPED_FILE_FAILED: SqlFailure = {
     `${ROLLED_BACK} Free space on the leader's disk, or check that disk.`,
 };
 
-/** A request that has grown by this share of the memory limit is at fault, even on a busy node. */
-const LARGE_GROWTH_SHARE = 1 / 4;
+/**
+ * A request is at fault even on a busy node, if it has grown by one of these shares. The second one
+ * applies if another program leaves so little memory that the request cannot reach the first.
+ */
+const LARGE_GROWTH_SHARE = { ofLimit: 1 / 4, ofNode: 2 / 3 };
 
-/** `isBusy` is true if the node has other SQL requests. */
-export function processEnded(reason: string, isBusy: boolean): SqlFailure {
+/** `busyBytes` is the memory of the node's own process if it has other SQL requests, or else 0. */
+export function processEnded(reason: string, busyBytes: number): SqlFailure {
   if (reason === BUS_ERROR) return MAPPED_FILE_FAILED;
   const shortage = parseShortage(reason);
-  if (shortage !== null) return outOfMemory(shortage, isBusy);
+  if (shortage !== null) return outOfMemory(shortage, busyBytes);
   const [, detail] = /^SQLITE_NOMEM: (.*)/.exec(reason) ?? [];
   if (detail === undefined) return unavailable(`A SQLite process ended unexpectedly: ${reason}`);
   return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };
 }
 
-function outOfMemory({ limitBytes, growthBytes }: MemoryShortage, isBusy: boolean): SqlFailure {
-  const mayFitLater = isBusy && growthBytes < LARGE_GROWTH_SHARE * limitBytes;
+function outOfMemory({ limitBytes, growthBytes }: MemoryShortage, busyBytes: number): SqlFailure {
+  const { ofLimit, ofNode } = LARGE_GROWTH_SHARE;
+  const mayFitLater = growthBytes < Math.min(ofLimit * limitBytes, ofNode * busyBytes);
   if (mayFitLater) {
     return unavailable(
       `The request does not fit within the server's memory limit of ${formatSize(limitBytes)} ` +
