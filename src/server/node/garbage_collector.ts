@@ -20,7 +20,9 @@ const PAUSE_MS_MIN = 50;
 const GROWTH_BYTES_MIN = 4 * 1024 * 1024;
 
 /** Compiling the code again takes CPU time, so it is discarded at most this often. */
-const DISCARD_INTERVAL_MS = 5_000;
+const DISCARD_INTERVAL_MS = 3_000;
+/** The code is discarded if less than this multiple of `WORK_RESERVE` is free. */
+const DISCARD_RESERVES = 2.5;
 /** Discarding runs a second collection. A larger process would pause for long, and gain little. */
 const DISCARD_PROCESS_BYTES_MAX = 512 * 1024 * 1024;
 
@@ -80,10 +82,10 @@ export class GarbageCollector {
     return true;
   }
 
-  /** True if less than twice the reserve is free. */
   get #isNearReserve(): boolean {
     const reading = this.#memory.read();
     if (reading === null) return false;
-    return spareMemoryBytes(reading, WORK_RESERVE) < reserveBytes(reading.limitBytes, WORK_RESERVE);
+    const { limitBytes, usedBytes } = reading;
+    return limitBytes - usedBytes < DISCARD_RESERVES * reserveBytes(limitBytes, WORK_RESERVE);
   }
 }

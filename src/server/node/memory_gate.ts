@@ -30,8 +30,8 @@ import type { GarbageCollector } from "./garbage_collector.ts";
 
 /** A state below this share of the node's memory is not the cause of a shortage, and may grow. */
 const STATE_SHARE_MIN = 1 / 8;
-/** How much the compiled code and the caches of a busy node add to the memory of an empty one. */
-const WARM_UP_BYTES = 32 * 1024 * 1024;
+/** The keys leave this much for compiled code and caches, minus what those already use. */
+const WARM_UP_BYTES = 36 * 1024 * 1024;
 /** Less growth of this process is not worth a collection, and less room does not end a shortage. */
 const NOISE_BYTES = 4 * 1024 * 1024;
 /** A command can turn data into garbage without any growth. That is collected at this interval. */
@@ -251,11 +251,13 @@ export class MemoryGate {
     const spareBytes = spareMemoryBytes(own, LAST_RESERVE);
     const marginBytes = reserveBytes(limitBytes, STATE_MARGIN);
     const stateBytes = store.bytes() ?? ownBytes - this.#emptyBytes;
-    // The margin is for the warm-up, so the part of it that `ownBytes` includes must not count twice.
-    const warmUpBytes = Math.max(0, this.#emptyBytes + stateBytes + WARM_UP_BYTES - ownBytes);
+    // The gauge cannot tell the code from a typed state, so such a state leaves the usual margin.
+    const warmUpBytes = store.bytes() === null
+      ? marginBytes
+      : Math.max(0, this.#emptyBytes + stateBytes + WARM_UP_BYTES - ownBytes);
     const roomBytes = Math.min(
       spareMemoryBytes(own, STATE_RESERVE),
-      spareMemoryBytes(own, BUFFER_RESERVE) - Math.min(marginBytes, warmUpBytes),
+      spareMemoryBytes(own, BUFFER_RESERVE) - warmUpBytes,
       spareBytes - marginBytes,
     );
     const blamelessBytes = STATE_SHARE_MIN * limitBytes - stateBytes;

@@ -18,7 +18,7 @@ describe("GarbageCollector", () => {
       memory.garbageBytes = 30 * MIB;
       collector.collect();
       counts.push(discardCount);
-      clock.advance(clock.atMs + 3_000);
+      clock.advance(clock.atMs + 2_000);
     }
     assert.deepEqual(counts, [0, 1, 1, 2]);
   });
