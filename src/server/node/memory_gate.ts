@@ -151,6 +151,8 @@ export class MemoryGate {
 
   /** Call this periodically, in any role. A leader that stays full acts before it has to refuse a command. */
   check(): void {
+    // The leader may already have reused the memory of deleted data, so a follower cannot wait.
+    if (this.#latest?.isInLastReserve) this.#reclaim();
     this.update();
     const nowMs = this.#deps.clock.nowMs();
     if (!this.isRefusing) this.#notFullAtMs = nowMs;
@@ -247,14 +249,15 @@ export class MemoryGate {
     const ownBytes = memory.ownBytes();
     // The reserves serve this process, so they do not grow with the memory of other programs.
     const limitBytes = reading.limitBytes - reading.usedBytes + ownBytes;
-    const own = { limitBytes, usedBytes: ownBytes };
+    const usedBytes = ownBytes + (store.unallocatedBytes?.() ?? 0);
+    const own = { limitBytes, usedBytes };
     const spareBytes = spareMemoryBytes(own, LAST_RESERVE);
     const marginBytes = reserveBytes(limitBytes, STATE_MARGIN);
     const stateBytes = store.bytes() ?? ownBytes - this.#emptyBytes;
     // The gauge cannot tell the code from a typed state, so such a state leaves the usual margin.
     const warmUpBytes = store.bytes() === null
       ? marginBytes
-      : Math.max(0, this.#emptyBytes + stateBytes + WARM_UP_BYTES - ownBytes);
+      : Math.max(0, this.#emptyBytes + stateBytes + WARM_UP_BYTES - usedBytes);
     const roomBytes = Math.min(
       spareMemoryBytes(own, STATE_RESERVE),
       spareMemoryBytes(own, BUFFER_RESERVE) - warmUpBytes,

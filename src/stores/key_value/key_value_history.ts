@@ -290,9 +290,17 @@ export class KeyValueHistory {
     while (this.#isOverLimit(0, 0)) this.#compactOldest();
   }
 
-  /** Frees all compacted changes now, instead of gradually. */
+  /** Frees all compacted changes now, instead of gradually, and the slots that only they needed. */
   *giveBack(): LongWork<void> {
     for (; this.#firstUnfreedChange < this.#firstChangeNumber; yield) this.#freeOldestChange();
+    const slotCount = ringSlotsFor(Math.max(this.#usedSlotCount, this.#changesMax));
+    if (slotCount <= this.#ringMask) this.#resizeRing(slotCount);
+  }
+
+  /** Grows the ring for this many further changes at once, which leaves no smaller rings as garbage. */
+  expectChanges(count: number): void {
+    const slotCount = ringSlotsFor(this.#usedSlotCount + count);
+    if (slotCount > this.#ringMask + 1) this.#resizeRing(slotCount);
   }
 
   /**
@@ -517,7 +525,7 @@ export class KeyValueHistory {
     bytes: number,
   ): number {
     const number = this.#nextChangeNumber;
-    if (number - this.#firstUnfreedChange > this.#ringMask) this.#grow();
+    if (this.#usedSlotCount > this.#ringMask) this.expectChanges(1);
     const slot = number & this.#ringMask;
     this.#revisions[slot] = revision;
     this.#previousEntries[slot] = previous;
@@ -553,31 +561,39 @@ export class KeyValueHistory {
   }
 
   #ringGrowth(count: number): number {
-    const usedCount = this.#nextChangeNumber - this.#firstUnfreedChange;
-    const neededCount = Math.min(usedCount + count, this.#changesMax);
-    let bytes = this.ringBytes;
-    while (bytes < RING_SLOT_BYTES * neededCount) bytes *= 2;
-    return bytes - this.ringBytes;
+    const slotCount = ringSlotsFor(Math.min(this.#usedSlotCount + count, this.#changesMax));
+    return Math.max(0, RING_SLOT_BYTES * slotCount - this.ringBytes);
   }
 
-  #grow(): void {
-    const to = this.#ringMask = 2 * this.#ringMask + 1;
-    // The new mask maps each change to either half, so copy the old array into both.
+  /** The changes that occupy a slot of the ring, including the compacted ones that are not freed. */
+  get #usedSlotCount(): number {
+    return this.#nextChangeNumber - this.#firstUnfreedChange;
+  }
+
+  /** Writes only the used slots, so that the others need no physical memory yet. */
+  #resizeRing(slotCount: number): void {
+    const oldMask = this.#ringMask;
+    const mask = this.#ringMask = slotCount - 1;
+    const end = this.#nextChangeNumber;
     const moved = <Numbers extends Float64Array | Uint32Array | Int32Array | Uint8Array>(
       old: Numbers,
-      grown: Numbers,
+      resized: Numbers,
     ): Numbers => {
-      grown.set(old);
-      grown.set(old, old.length);
-      return grown;
+      for (let number = this.#firstUnfreedChange; number < end;) {
+        const [from, to] = [number & oldMask, number & mask];
+        const count = Math.min(end - number, old.length - from, slotCount - to);
+        resized.set(old.subarray(from, from + count), to);
+        number += count;
+      }
+      return resized;
     };
-    this.#revisions = moved(this.#revisions, new Float64Array(to + 1));
-    this.#previousEntries = moved(this.#previousEntries, new Uint32Array(to + 1));
-    this.#writtenEntries = moved(this.#writtenEntries, new Uint32Array(to + 1));
-    this.#hashes = moved(this.#hashes, new Int32Array(to + 1));
-    this.#keyHashesOfEmptyValues = moved(this.#keyHashesOfEmptyValues, new Int32Array(to + 1));
-    this.#ops = moved(this.#ops, new Uint8Array(to + 1));
-    this.#sizes = moved(this.#sizes, new Uint32Array(to + 1));
+    this.#revisions = moved(this.#revisions, new Float64Array(slotCount));
+    this.#previousEntries = moved(this.#previousEntries, new Uint32Array(slotCount));
+    this.#writtenEntries = moved(this.#writtenEntries, new Uint32Array(slotCount));
+    this.#hashes = moved(this.#hashes, new Int32Array(slotCount));
+    this.#keyHashesOfEmptyValues = moved(this.#keyHashesOfEmptyValues, new Int32Array(slotCount));
+    this.#ops = moved(this.#ops, new Uint8Array(slotCount));
+    this.#sizes = moved(this.#sizes, new Uint32Array(slotCount));
   }
 
   #isOverLimit(changes: number, bytes: number): boolean {
@@ -635,4 +651,11 @@ export class KeyValueHistory {
     this.#firstChangeNumber = number;
     this.#retainedFromRevision = revision + 1;
   }
+}
+
+/** Returns the size of the smallest ring for this many changes. */
+function ringSlotsFor(changeCount: number): number {
+  let slotCount = RING_INITIAL;
+  while (slotCount < changeCount) slotCount *= 2;
+  return slotCount;
 }

@@ -4,7 +4,8 @@
  *
  * **Copy on write.** Entries are modified in place, so callers must not keep an entry or its value.
  * Each snapshot view starts a new generation. Before an entry of an earlier generation changes, it
- * is copied for each open view that still needs it.
+ * is copied for each open view that still needs it. A deleted entry needs no copy, because a view
+ * pins the pages.
  *
  * @module
  */
@@ -27,6 +28,7 @@ import {
   type MemoryPool,
   NO_ENTRY,
 } from "./entry_pages.ts";
+import { EntryIdSet } from "./entry_id_set.ts";
 import { KeyCursor, KeyOrder, type KeyRun } from "./key_order.ts";
 import { endOfRange, isOneKey } from "../../client/key_value/key_range.ts";
 import { type ChangeOp, KeyValueHistory } from "./key_value_history.ts";
@@ -39,6 +41,11 @@ const PARTS = 1 << PART_BITS;
 const SLOTS_INITIAL = 8;
 /** The memory of one slot of the index, with an estimate for the key order, which grows with it. */
 const INDEX_SLOT_BYTES = 24;
+
+/** A deletion needs this much per key: for its list, its change, and a snapshot of that change. */
+const DELETION_BYTES_PER_KEY = 48;
+/** The node's reserves cover a deletion of this many keys. */
+const DELETION_KEYS_UNCOUNTED = 4096;
 
 /** Restored keys enter the index in groups, so that their CPU cache misses overlap. */
 const RESTORE_GROUP_KEYS = 128;
@@ -98,6 +105,10 @@ export class KeyValueTable {
   #lastPutHash = 0;
   /** The restored entries that are not in the index yet. */
   #unindexedRestoredIds: EntryId[] = [];
+  /** The pool of `deletionBytes`, whose unit is one key. */
+  readonly #deletionPool: MemoryPool = {
+    growthFor: (count) => this.#deletionBytesFor(this.count + count) - this.deletionBytes,
+  };
   /** Reused for every write, to avoid allocations. */
   readonly #reusedFields: WrittenFields = {
     createRevision: 0,
@@ -135,9 +146,19 @@ export class KeyValueTable {
     return this.#pages.bytes;
   }
 
-  /** The memory of the entries, the index, the key order and the history. */
+  /** The memory of the entries, the index, the key order and the history, plus `deletionBytes`. */
   get memoryBytes(): number {
-    return this.#pages.bytes + this.#keyIndex.bytes + this.history.ringBytes;
+    return this.#pages.bytes + this.#keyIndex.bytes + this.history.ringBytes + this.deletionBytes;
+  }
+
+  /** The new memory that a deletion of all keys would need, because the history records each key. */
+  get deletionBytes(): number {
+    return this.#deletionBytesFor(this.count);
+  }
+
+  #deletionBytesFor(keyCount: number): number {
+    const bytes = DELETION_BYTES_PER_KEY * (keyCount - DELETION_KEYS_UNCOUNTED);
+    return Math.max(0, bytes - this.history.ringBytes);
   }
 
   /** Returns the most that a put can need. */
@@ -146,7 +167,10 @@ export class KeyValueTable {
     const found = this.find(key);
     const isNew = found === NO_ENTRY;
     const demands: MemoryDemand[] = [];
-    if (isNew) demands.push({ pool: this.#keyIndex.poolOf(hashKey(HASH_SEED, key)), amount: 1 });
+    if (isNew) {
+      const indexPool = this.#keyIndex.poolOf(hashKey(HASH_SEED, key));
+      demands.push({ pool: indexPool, amount: 1 }, { pool: this.#deletionPool, amount: 1 });
+    }
     if (isNew || pending.mayMove || !pages.fits(found, valueBytes)) {
       demands.push(pages.demandOf("entry", key.length, valueBytes));
     }
@@ -289,7 +313,7 @@ export class KeyValueTable {
   }
 
   delete(id: EntryId, { op, revision }: KeyRemoval): void {
-    if (this.#views.length > 0) this.#copyForViews(id);
+    for (const view of this.#views) view.keepDeleted(id);
     const pages = this.#pages;
     this.#contentBytes -= pages.contentBytes(id);
     this.#subtractHash(id);
@@ -529,6 +553,7 @@ export class KeyValueView {
   readonly #cursor: KeyCursor;
   /** Copies of entries that changed before the view read them, keyed by the original id. */
   readonly #preservedCopies = new Map<EntryId, EntryId>();
+  readonly #deletedIds = new EntryIdSet();
   /** The original id of the entry that `next` returned last. */
   #lastReturnedId: EntryId = NO_ENTRY;
   /** The copy that `next` returned last. The next call frees it. */
@@ -559,7 +584,7 @@ export class KeyValueView {
         return copy;
       }
       const isUnchanged = pages.isThere(id) && pages.generation(id) <= this.generation;
-      if (!isUnchanged) continue;
+      if (!isUnchanged && !this.#deletedIds.has(id)) continue;
       this.#lastReturnedId = id;
       return id;
     }
@@ -578,6 +603,11 @@ export class KeyValueView {
       return;
     }
     this.#preservedCopies.set(id, pages.copy(id));
+  }
+
+  /** Call this before a key is deleted, so that the view still returns its entry. */
+  keepDeleted(id: EntryId): void {
+    this.#deletedIds.add(id);
   }
 
   /** Idempotent. */

@@ -149,6 +149,16 @@ describe("The keys of a leader at its memory limit", () => {
     assert.deepEqual(isAdmitted, [true, false]);
   });
 
+  it("leave the memory free that a deletion of all keys would need", () => {
+    const isAdmitted = [0, 20].map((deletionMib) => {
+      const { store, use, propose } = fullKeyLeader();
+      store.unallocatedBytes = () => deletionMib * MIB;
+      use(60);
+      return propose(encodeKvCommand(put("new", MIB)));
+    });
+    assert.deepEqual(isAdmitted, [true, false]);
+  });
+
   it("share the budget with the table of chosen request ids", () => {
     const { propose, applyPending } = fullKeyLeader();
     const command = encodeKvCommand(put("1", 40));

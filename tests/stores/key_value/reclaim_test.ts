@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { prefixRange } from "../../../src/client/key_value/key_range.ts";
+import { runToCompletion } from "../../../src/core/state_machine/long_work.ts";
+import { deleteKeys, type KeyValueData } from "../../../src/stores/key_value/key_value_data.ts";
 import { KeyValueTable, NO_ENTRY } from "../../../src/stores/key_value/key_value_table.ts";
 
 const keyOf = (number: number) => new TextEncoder().encode(String(number).padStart(6, "0"));
@@ -24,6 +27,49 @@ function thinnedTable(count: number, valueBytes: number) {
   };
   return { table, view, put, reclaim };
 }
+
+/** Returns a table with a history of 1,000 changes, and a function that deletes all keys at once. */
+function filledTable(count: number, valueBytes: number) {
+  const table = new KeyValueTable();
+  table.history.begin(0);
+  table.history.keep({ changesMax: 1_000, bytesMax: 2 ** 20 });
+  for (let number = 0; number < count; number += 1) {
+    const write = { found: NO_ENTRY, value: new Uint8Array(valueBytes), attachment: null };
+    table.put(keyOf(number), { ...write, revision: number + 1 });
+  }
+  const allKeys = prefixRange(new Uint8Array(0));
+  const deleteAll = () =>
+    runToCompletion(deleteKeys({ table } as KeyValueData, allKeys, count + 1));
+  return { table, deleteAll };
+}
+
+describe("A deletion of all keys", () => {
+  it("copies no value for a snapshot in progress, which still reads every key", () => {
+    const { table, deleteAll } = filledTable(500, 16_384);
+    const { pageBytes } = table;
+    const view = table.view();
+    deleteAll();
+    table.history.compact(table.history.lastRevision + 1);
+    while (table.reclaimSome());
+    assert.equal(table.pageBytes, pageBytes);
+    for (let number = 0; number < 500; number += 1) {
+      const { key, value } = view.pages.entry(view.next());
+      assert.deepEqual([key, value.length], [keyOf(number), 16_384]);
+    }
+    assert.equal(view.next(), NO_ENTRY);
+  });
+
+  it("needs no memory that the table has not counted, and returns it with the history", () => {
+    const { table, deleteAll } = filledTable(30_000, 1);
+    const { memoryBytes, history: { ringBytes } } = table;
+    assert.equal(deleteAll(), 30_000);
+    assert.ok(table.memoryBytes <= memoryBytes, `${table.memoryBytes} > ${memoryBytes}`);
+    assert.deepEqual(table.history.keyOf(table.history.end - 1), keyOf(29_999));
+    table.history.compact(table.history.lastRevision + 1);
+    while (table.reclaimSome());
+    assert.equal(table.history.ringBytes, ringBytes);
+  });
+});
 
 describe("KeyValueTable.reclaimSome", () => {
   for (const [count, valueBytes] of [[90, 100_000], [12_000, 1_000]] as const) {
