@@ -46,6 +46,8 @@ const SHARES = {
   forwarded: 1 / 16,
   /** Recent log entries, for replication and for applying. */
   tailCache: 1 / 16,
+  /** The growth of a follower's keys while it writes a snapshot. */
+  snapshotGrowth: 1 / 8,
   /** The results of one time slice, before the gateways have encoded them. */
   readSlice: 1 / 256,
   /** Reads wait while the unsent data of all connections exceeds this. */
@@ -72,6 +74,8 @@ const SHARES = {
   liveQueries: 1 / 8,
   /** The record of what live queries have read. */
   liveReads: 1 / 16,
+  /** The objects of the client connections, without their data. */
+  idleConnections: 1 / 4,
   /** The output buffers that idle connections retain, if all connections are open. */
   idleBuffers: 1 / 8,
   /** All that client connections hold. Beyond it, the node disconnects the largest client. */

@@ -11,6 +11,12 @@ import type { DriverOptions } from "./driver_options.ts";
 import type { DriverView, Inbox } from "./inbox.ts";
 import type { RecordParts, TailCache } from "./tail_cache.ts";
 
+/**
+ * A follower holds the entries in flight until its disk has stored them. If it lacks memory, their
+ * size counts this many times, so that the core's window for it shrinks.
+ */
+const SHORT_FOLLOWER_WEIGHT = 8;
+
 type EntrySenderOptions = Pick<
   DriverOptions,
   "log" | "transport" | "observer" | "appendBytesMax"
@@ -77,7 +83,8 @@ export class EntrySender {
       this.#options.observer?.sentEntries?.(message);
       this.#options.transport.send(to, { ...message, entries }, records.parts);
     }
-    this.#reportSent(effect, records.lastIndex, records.bytes);
+    const weight = this.#options.transport.stateOf?.(to)?.lacksMemory ? SHORT_FOLLOWER_WEIGHT : 1;
+    this.#reportSent(effect, records.lastIndex, weight * records.bytes);
   }
 
   #reportSent(effect: SendEntries, lastIndex: Index, bytes: number): void {

@@ -6,6 +6,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { TAIL_CACHE_BYTES_KEPT } from "../../base/limits.ts";
+import { type MemoryBudgets, NO_BUDGETS } from "../../base/runtime/memory_budgets.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordEnd } from "../storage/log/record.ts";
 import type { Index } from "../../base/types.ts";
@@ -22,15 +23,17 @@ const DROPPED: RecordBatch = { firstIndex: 0, lastIndex: 0, bytes: new Uint8Arra
 
 export class TailCache {
   readonly #bytesMax: number;
+  readonly #budgets: MemoryBudgets;
   /** Consecutive batches in index order. The slots before `#head` were evicted. */
   #batches: RecordBatch[] = [];
   #head = 0;
   #bytes = 0;
 
-  /** The cache holds at most `bytesMax` bytes, except that it always keeps the last batch. */
-  constructor(bytesMax: number) {
+  /** The cache stays within `bytesMax` and its budget, except that it always keeps the last batch. */
+  constructor(bytesMax: number, budgets: MemoryBudgets = NO_BUDGETS) {
     assert(bytesMax > 0, () => `the cache size ${bytesMax} is not positive`);
     this.#bytesMax = bytesMax;
+    this.#budgets = budgets;
   }
 
   /** `Infinity` if the cache is empty. */
@@ -49,9 +52,7 @@ export class TailCache {
     );
     this.#batches.push(batch);
     this.#bytes += batch.bytes.length;
-    while (this.#bytes > this.#bytesMax && this.#head < this.#batches.length - 1) {
-      this.#evictOldestBatch();
-    }
+    while (this.#head < this.#batches.length - 1 && this.#isTooLarge) this.#evictOldestBatch();
     if (this.#head > 1024) {
       this.#batches = this.#batches.slice(this.#head);
       this.#head = 0;
@@ -129,6 +130,10 @@ export class TailCache {
       if (chunk.lastIndex < batch.lastIndex) break;
     }
     return parts.length === 0 ? null : { parts, lastIndex: index - 1, bytes };
+  }
+
+  get #isTooLarge(): boolean {
+    return this.#bytes > this.#bytesMax || !this.#budgets.fits("tailCache", this.#bytes);
   }
 
   #evictOldestBatch(): void {

@@ -25,13 +25,14 @@ class SenderWorld {
   readonly #read: Promise<RecordBatch>;
   #finishRead: (error: Error | undefined) => void = () => {};
 
-  constructor() {
+  constructor({ lacksMemory = false } = {}) {
     this.#read = new Promise((resolve, reject) => {
       this.#finishRead = (error) => error === undefined ? resolve(BATCH) : reject(error);
     });
     const log = { firstIndex: 1, lastIndex: 4, read: () => this.#read };
     const transport = {
       isConnected: () => true,
+      stateOf: () => ({ lacksMemory }),
       send: (_: number, message: Message) => void this.messages.push(message),
       flush: () => {},
     };
@@ -55,6 +56,13 @@ class SenderWorld {
 }
 
 describe("EntrySender", () => {
+  it("fills the window of a follower that lacks memory eight times as fast", async () => {
+    const world = new SenderWorld({ lacksMemory: true });
+    await world.complete();
+    const sent = { type: "sent", peer: 2, term: 7, lastIndex: 4, bytes: 8 * BATCH.bytes.length };
+    assert.deepEqual(world.driver.inputs, [sent]);
+  });
+
   it("sends the entries that it read and reports the last index sent", async () => {
     const world = new SenderWorld();
     await world.complete();

@@ -6,6 +6,7 @@ import { checkClusterHealth } from "../../../src/client/health/check_health.ts";
 import { blocksDeployment } from "../../../src/client/health/finding.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";
+import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
@@ -55,6 +56,10 @@ class MemoryWorld extends ClusterWorld {
     return [...this.#stores.values()].map((store) => store.stateHash().value);
   }
 
+  stateBytesOf({ id }: SimulatedNode): number {
+    return toStore(this.#stores.get(id)!).memory!.bytes()!;
+  }
+
   async accepts(request: Promise<unknown>): Promise<boolean> {
     const outcome = await this.outcomeOf(request);
     if (!(outcome instanceof Error)) return true;
@@ -75,6 +80,18 @@ class MemoryWorld extends ClusterWorld {
 
 function memoryOf({ machine }: SimulatedNode): ManualMemory {
   return machine.memory as ManualMemory;
+}
+
+/** Delays the opening of snapshot files until the returned function is called. */
+function holdSnapshotFiles({ machine }: SimulatedNode): () => void {
+  const { files } = machine.runtime!;
+  const open = files.open.bind(files);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  files.open = async (path, ...rest) => {
+    if (path.includes("snapshot")) await promise;
+    return await open(path, ...rest);
+  };
+  return resolve;
 }
 
 describe("A leader near its memory limit", () => {
@@ -247,6 +264,48 @@ describe("A cluster with memory limits", () => {
     const note = ["memory_low", "info", false];
     assert.deepEqual(await world.findings(), [note, note]);
     assert.equal(new Set(world.hashes).size, 1);
+  });
+
+  it("stops applying on a follower whose snapshot retains too many old values", async () => {
+    const { world, leader, put, memory } = await MemoryWorld.open(3);
+    memory.limitBytes = 1024 * MIB;
+    const putAll = async () => {
+      for (let number = 0; number < 16; number += 1) assert.ok(await put(`key/${number}`));
+    };
+    await putAll();
+    await world.pass(1_000);
+    const follower = world.others(leader)[0]!;
+    memoryOf(follower).otherProcessBytes = 50 * MIB;
+    const resumeSnapshot = holdSnapshotFiles(follower);
+    const snapshot = follower.running!.raft.client.triggerSnapshot();
+    await world.pass(100);
+    const bytesBefore = world.stateBytesOf(follower);
+    await putAll();
+    await world.pass(1_000);
+    const grownBytes = world.stateBytesOf(follower) - bytesBefore;
+    assert.ok(grownBytes > 0 && grownBytes < 4 * MIB, `${grownBytes} bytes`);
+    assert.equal(follower.running!.status().commitIndex, leader.running!.status().commitIndex);
+    resumeSnapshot();
+    await world.settle(snapshot);
+    await world.pass(1_000);
+    assert.equal(new Set(world.hashes).size, 1);
+  });
+
+  it("frees deleted values on a follower, even while it may not collect garbage", async () => {
+    const { world, leader, store, put, fill, memory } = await MemoryWorld.open(3);
+    memory.limitBytes = 1024 * MIB;
+    await world.settle(store.keepHistory({ changesMax: 1, bytesMax: MIB }));
+    const follower = world.others(leader)[0]!;
+    await fill();
+    memoryOf(follower).otherProcessBytes = 56 * MIB;
+    await world.pass(2_000);
+    // This write causes a collection, so the next one is not due for half a second.
+    await put("small", new Uint8Array(1));
+    await world.pass(50);
+    await world.settle(store.deletePrefix("key/"));
+    await put("small", new Uint8Array(1));
+    await world.pass(200);
+    assert.ok(world.stateBytesOf(follower) < MIB, `${world.stateBytesOf(follower)} bytes`);
   });
 
   it("moves leadership to a server that has room, and does not move it back", async () => {

@@ -133,6 +133,8 @@ export class SnapshotTaker {
   /** Compaction treats the archive like a slow follower that needs the entries from this index on. */
   firstUnarchivedIndex: () => Index = () => Infinity;
   running: RunningSnapshot | null = null;
+  /** Resolves after that snapshot has succeeded or failed. */
+  runningEnd: Promise<void> | null = null;
   /** Describes the last attempt if it has failed, and counts the failures in a row. */
   failure: { count: number; lacksSpace: boolean; writtenBytes: number } | null = null;
   readonly #options: SnapshotTakerOptions;
@@ -501,7 +503,7 @@ export class SnapshotTaker {
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
     const running = this.running = { bytes: this.nextBytes(), writtenBytes: 0 };
-    this.#takeSnapshot(running).then((snapshot) => {
+    this.runningEnd = this.#takeSnapshot(running).then((snapshot) => {
       for (const { resolve } of waiters) resolve(snapshot);
     }, (cause) => {
       const error = cause instanceof Error ? cause : new Error("Cannot take a snapshot", { cause });
@@ -526,7 +528,7 @@ export class SnapshotTaker {
 
   #onSnapshotFinished(): void {
     this.#isTaking = false;
-    this.running = null;
+    this.running = this.runningEnd = null;
     this.#lastAttemptEndMs = this.#options.clock.nowMs();
     this.#beginForWaiters();
     this.#driver.diskSpace.updateReserve();

@@ -10,6 +10,8 @@
  * - A connection has no claim to its slot before its handshake, or after it was rejected. It is
  *   closed if a new connection needs the slot. Some slots are always left for handshakes.
  *
+ * A node that is short of memory admits fewer clients.
+ *
  * If nodes of several clusters share a port, half of the client slots are reserved for them in
  * equal parts. A flood of connections to one cluster then cannot lock out the others.
  *
@@ -31,11 +33,15 @@ import {
 } from "../../../base/limits.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
+import { type MemoryBudgets, NO_BUDGETS } from "../../../base/runtime/memory_budgets.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 import { type Rank, RANKS } from "./connection_rank.ts";
 
 /** A lower connection limit causes a warning. Also the minimum of the default per-address limit. */
 const FEW_CONNECTIONS = 512;
+
+/** The approximate memory of an idle connection. */
+const CONNECTION_BYTES = 10 * 1024;
 
 const RAISE_LIMIT = "raise the open file limit of this process (LimitNOFILE, ulimit -n)";
 
@@ -89,6 +95,7 @@ export class ConnectionLimits {
   readonly #bounds: ConnectionBounds;
   readonly #logger: Logger;
   readonly #reports: LimitReports;
+  readonly #budgets: MemoryBudgets;
   readonly #slots = new Map<ByteStream, ConnectionSlot>();
   /** Each of these sets lists its oldest connection first. */
   readonly #byRank: Readonly<Record<Rank, Set<ByteStream>>> = {
@@ -111,7 +118,13 @@ export class ConnectionLimits {
   /** The client limit that applied at the last rejection. */
   #limitAtOverload = 0;
 
-  constructor(bounds: ConnectionBounds, logger: Logger, reports: LimitReports) {
+  constructor(
+    bounds: ConnectionBounds,
+    logger: Logger,
+    reports: LimitReports,
+    budgets: MemoryBudgets = NO_BUDGETS,
+  ) {
+    this.#budgets = budgets;
     this.#bounds = bounds;
     this.#logger = logger;
     this.#reports = reports;
@@ -264,7 +277,13 @@ export class ConnectionLimits {
       this.#recordOverload(clientsMax);
       return limitReason(clientsMax);
     }
-    return clients.countFrom(host) >= this.#perAddressMax ? this.#refuseHost(host) : null;
+    if (clients.countFrom(host) >= this.#perAddressMax) return this.#refuseHost(host);
+    const count = this.#byRank.client.size;
+    if (this.#budgets.fits("idleConnections", CONNECTION_BYTES * (count + 1))) return null;
+    const reason = `the node has no memory for more than ${count} client connections`;
+    const fix = "close some, use another node, or raise the node's memory limit";
+    this.#reports.reportRejection("memory", { client: "", reason, fix });
+    return `${reason}: ${fix}`;
   }
 
   /** Returns a reason if there is no room. The newest connection of the lowest rank is closed. */

@@ -114,7 +114,7 @@ export class Port {
     this.memory = shared?.memory ??
       new MemoryLimit(runtime.clock, this.limitReports, runtime.memory);
     this.connections = shared?.connections ??
-      new ConnectionLimits(options, logger, this.limitReports);
+      new ConnectionLimits(options, logger, this.limitReports, this.memory.budgets);
   }
 
   /** Has the actual port after `listen`. */
