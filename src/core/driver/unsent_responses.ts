@@ -58,6 +58,11 @@ export class UnsentResponses {
     this.#buffers.onResponse(bytes);
   }
 
+  /** Reports a result that is not sent. It is garbage too. */
+  discard(bytes: number): void {
+    this.#buffers.onResponse(bytes);
+  }
+
   /** Keeps a response in the total until the returned function is called. */
   hold(bytes: number): () => void {
     this.#heldBytes += bytes;

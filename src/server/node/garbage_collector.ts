@@ -55,7 +55,7 @@ export class GarbageCollector {
     return true;
   }
 
-  /** Counts a request, a response or a result. */
+  /** Counts a request, a response, a result or log entries. */
   onTraffic(bytes: number): void {
     this.#uncheckedBytes -= bytes;
     if (this.#uncheckedBytes <= 0) this.collectIfGrown();

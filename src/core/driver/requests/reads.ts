@@ -488,9 +488,11 @@ export class Reads {
     if (result.length > SMALL_MESSAGE_BYTES && responses !== undefined) {
       const hasWaited = "resultBytes" in query;
       const isNext = hasWaited || this.#deferredQueries.size === 0;
-      if (!isNext || !responses.hasRoom("unsentReads")) return this.#defer(query, result.length);
-      // If this query waited, it would hold up the smaller results behind it.
-      if (!responses.fitsInMemory(result.length)) {
+      const mustWait = !isNext || !responses.hasRoom("unsentReads");
+      if (mustWait || !responses.fitsInMemory(result.length)) {
+        responses.discard(result.length);
+        if (mustWait) return this.#defer(query, result.length);
+        // If this query waited, it would hold up the smaller results behind it.
         return rejectAsOverloaded(query, "its result does not fit within the node's memory limit");
       }
       responses.add(result.length);

@@ -243,6 +243,8 @@ export class LargeRequests {
   }
 
   #reject(entry: Entry): string {
+    // The node still reads the data of a rejected request.
+    this.collector?.onTraffic(entry.bytes);
     const isAlone = this.#entries.size === (this.#entries.has(entry) ? 1 : 0);
     const cause = isAlone ? "beside the memory in use" : "while other requests are running";
     const fix = isAlone ? FULL_FIX : BUSY_FIX;

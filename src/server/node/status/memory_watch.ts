@@ -52,7 +52,7 @@ export class MemoryWatch {
 
   #check(): void {
     const { clock, logger, timers, port, memory, memoryGate } = this.#deps;
-    // Small requests and replication leave garbage too, but report no traffic.
+    // Small requests and snapshots leave garbage too, but report no traffic.
     port.memory.largeRequests.collector?.collectIfGrown();
     memoryGate?.check();
     const reading = memory.read();

@@ -110,9 +110,10 @@ class ReadsWorld {
 describe("A result that does not fit into the memory", () => {
   it("fails as an overload, and holds up no smaller result", () => {
     const clock = new DriverClock();
+    const garbage: number[] = [];
     const responses = new UnsentResponses(clock, new MemoryBudgets(clock, undefined), {
       measure: () => 0,
-      onResponse: () => {},
+      onResponse: (bytes) => garbage.push(bytes),
       fitsInMemory: (bytes) => bytes < MIB,
     });
     const world = new ReadsWorld({ responses });
@@ -121,6 +122,7 @@ describe("A result that does not fit into the memory", () => {
     }
     world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual([world.failures.get(0)?.code, world.served], ["overloaded", [1]]);
+    assert.deepEqual(garbage, [MIB, 8_000]);
   });
 });
 

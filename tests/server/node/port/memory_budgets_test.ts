@@ -2,13 +2,19 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MemoryBudgets } from "../../../../src/base/runtime/memory_budgets.ts";
+import type { ByteStream } from "../../../../src/base/runtime/runtime.ts";
 import { OverloadPacer } from "../../../../src/client/operations/overload_pacer.ts";
 import { Proposals } from "../../../../src/core/driver/requests/proposals.ts";
 import { requestShapeError } from "../../../../src/core/driver/requests/request_shape.ts";
+import { TailCache } from "../../../../src/core/driver/tail_cache.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { Store } from "../../../../src/core/state_machine/store.ts";
 import { GarbageCollector } from "../../../../src/server/node/garbage_collector.ts";
+import {
+  ConnectionLimits,
+  ServedClients,
+} from "../../../../src/server/node/port/connection_limits.ts";
 import { MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { ManualMemory, MIB } from "../../../kit/manual_memory.ts";
@@ -44,6 +50,44 @@ describe("A node of 256 MiB", () => {
     };
     const outcomes = [fitting(210), fitting(235), fitting(235, { isEmbedded: true })];
     assert.deepEqual(outcomes, [[2, 7], [2], [2, 7]]);
+  });
+
+  it("caches fewer log entries while the state is full", () => {
+    const cachedMib = [50, 200].map((usedMib) => {
+      const cache = new TailCache(32 * MIB, smallNode(usedMib).budgets);
+      const bytes = new Uint8Array(MIB);
+      for (let index = 1; index <= 20; index += 1) {
+        cache.push({ firstIndex: index, lastIndex: index, bytes });
+      }
+      return 21 - cache.firstIndex;
+    });
+    assert.deepEqual(cachedMib, [16, 2]);
+  });
+
+  it("admits fewer clients while the state is full, but still an operator", () => {
+    const clientCounts = [50, 200].map((usedMib) => {
+      const { clock, budgets } = smallNode(usedMib);
+      const reports = new LimitReports(clock, silentLogger);
+      const limits = new ConnectionLimits({}, silentLogger, reports, budgets);
+      const clients = new ServedClients();
+      const newStream = () => ({ remoteAddress: "10.0.0.1:1000" }) as ByteStream;
+      for (let count = 0; count < 3_000; count += 1) limits.track(newStream(), clients);
+      const operator = newStream();
+      limits.track(operator);
+      assert.equal(limits.admit(operator, "operator", clients), null);
+      return clients.count;
+    });
+    assert.deepEqual(clientCounts, [3_000, 819]);
+  });
+
+  it("collects the garbage of a rejected request", () => {
+    const { clock, gauge, memory: { largeRequests } } = smallNode(200);
+    const collector = largeRequests.collector = new GarbageCollector(clock, gauge);
+    // The pause after this collection prevents one at the admission.
+    collector.collect();
+    gauge.garbageBytes = 30 * MIB;
+    assert.equal(typeof largeRequests.admit(7 * MIB), "string");
+    assert.equal(gauge.garbageBytes, 0);
   });
 
   it("counts logged commands until they are applied, and still accepts a renewal", () => {

@@ -90,8 +90,12 @@ function countAsUnsent<Value>(
   { type, value, mayRefuse }: UnaryResponse<Value>,
 ): () => void {
   if (responses === undefined) return () => {};
-  const bytes = JSON_SIZE_FACTOR * totalLength(encodeChunks(type, value));
-  if (mayRefuse && !responses.hasRoom("unsentResults")) throw etcdError("tooManyRequests");
+  const binaryBytes = totalLength(encodeChunks(type, value));
+  // Clients can share one range, and only the first of them has passed the driver's check.
+  const fits = (): boolean =>
+    responses.hasRoom("unsentResults") && responses.fitsInMemory(binaryBytes);
+  if (mayRefuse && !fits()) throw etcdError("tooManyRequests");
+  const bytes = JSON_SIZE_FACTOR * binaryBytes;
   responses.add(bytes);
   return responses.hold(bytes);
 }

@@ -22,10 +22,14 @@ const entryOf = (bytes: number) => ({
 });
 
 /** A node of 32 MiB, whose clients have `unsentBytes` left to read. */
-function smallNode(unsentBytes = 0) {
+function smallNode(unsentBytes = 0, { hasMemory = true } = {}) {
   const clock = new DriverClock();
   const budgets = new MemoryBudgets(clock, new ManualMemory(32 * MIB));
-  const buffers = { measure: () => unsentBytes, onResponse: () => {} };
+  const buffers = {
+    measure: () => unsentBytes,
+    onResponse: () => {},
+    fitsInMemory: () => hasMemory,
+  };
   const responses = new UnsentResponses(clock, budgets, buffers);
   responses.add(unsentBytes);
   const encode = async (value: object, mayRefuse = true) => {
@@ -60,6 +64,11 @@ describe("A JSON response of the etcd API", () => {
     assert.equal(responses.hasRoom("unsentReads"), false);
     await encoding;
     assert.deepEqual([responses.hasRoom("unsentReads"), responses.heldBytes], [true, 0]);
+  });
+
+  it("is refused if its copies do not fit into the memory", async () => {
+    const encoding = smallNode(0, { hasMemory: false }).encode({ kvs: [entryOf(MIB)] });
+    await assert.rejects(encoding, { status: GRPC_STATUS.resourceExhausted });
   });
 
   it("is refused beside too many unread responses, unless it is small or reports a write", async () => {
