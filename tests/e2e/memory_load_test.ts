@@ -10,7 +10,7 @@ import { type ClientHttp2Session, connect } from "node:http2";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { acquireLock, type KeyValueClient, RaftError } from "../../mod.ts";
+import { acquireLock, KeyValueClient, type RaftClient, RaftError } from "../../mod.ts";
 import { sqlFetch } from "../../src/server/sql/mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { IS_FULL_RUN, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
@@ -20,6 +20,7 @@ import {
   type Burst,
   PAGE_TOKEN,
   pipelineOf,
+  putRow,
   Refusal,
   REQUEST_KINDS,
   SIZES,
@@ -31,6 +32,8 @@ import { TestCluster } from "./kit/test_cluster.ts";
 
 const LIMIT_BYTES = 256 * 2 ** 20;
 const MACHINE_PATH = fileURLToPath(new URL("kit/rows_machine.ts", import.meta.url));
+
+const FILL_VALUE_BYTES = 16_384;
 
 const ROUND_MS = 2_500;
 const CONCURRENCIES = [30, 300, 3_000];
@@ -171,27 +174,42 @@ function throwUnlessRefusal(error: unknown): void {
   if (!isRefusal) throw error;
 }
 
-async function fillUntilRefused(keys: KeyValueClient): Promise<void> {
-  const value = new Uint8Array(16_384);
+/** Fills the memory with keys or typed state, and returns the function that frees it again. */
+async function fillMemory(store: StoreName, raft: RaftClient): Promise<() => Promise<unknown>> {
+  if (store === "sql") return () => Promise.resolve();
+  if (store === "keys") {
+    const [keys, value] = [new KeyValueClient(raft), new Uint8Array(FILL_VALUE_BYTES)];
+    await addUntilRefused((n) => keys.put(`filled/${n}`, value));
+    return () => keys.deletePrefix("filled/");
+  }
+  // The bursts use other row numbers.
+  const put = (n: number, bytes: number) => raft.propose(putRow(-1_000 - n, bytes));
+  const count = await addUntilRefused((n) => put(n, FILL_VALUE_BYTES));
+  return () => Promise.all(Array.from({ length: count }, (_, n) => put(n, 0)));
+}
+
+/** Returns the number of attempts. */
+async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<number> {
   let count = 0;
   const fill = async (): Promise<never> => {
-    for (;;) await keys.put(`filled/${count++}`, value);
+    for (;;) await add(count++);
   };
   await Promise.all(Array.from({ length: 30 }, () => assert.rejects(fill, { code: "refused" })));
+  return count;
 }
 
 async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[]): Promise<void> {
   const loaded = new LoadedCluster(store, cluster);
   await loaded.start();
-  const keys = (await cluster.client()).store;
+  const { raft, store: keys } = await cluster.client();
   const lock = store === "typed" ? null : await acquireLock(keys, "lock", { ttlMs: LOCK_TTL_MS });
   // The state becomes largest if it grows first, while the nodes have compiled little code.
-  if (store === "keys") await fillUntilRefused(keys);
+  const freeMemory = await fillMemory(store, raft);
   const plannedRounds = planRounds(store, new Prng(SEED).fork(store));
   const roundCount = LOAD_MS_PER_STORE / ROUND_MS;
   for (let round = 0; round < roundCount; round += 1) {
     // A full node rejects most writes, so the second half has room for them.
-    if (store === "keys" && round === roundCount / 2) await keys.deletePrefix("filled/");
+    if (round === roundCount / 2) await freeMemory();
     const plans = plannedRounds.next().value;
     rounds.push(JSON.stringify(plans));
     await Promise.all(plans.map((plan) => loaded.runBurst(plan)));

@@ -194,7 +194,9 @@ const KEYS: Record<string, RequestKind> = {
 };
 
 /** The requests for rows_machine.ts. */
-const putRow = (id: number, bytes: number): Buffer => jsonOf({ put: { id, text: textOf(bytes) } });
+export function putRow(id: number, bytes: number): Buffer {
+  return jsonOf({ put: { id, text: textOf(bytes) } });
+}
 
 const TYPED: Record<string, RequestKind> = {
   write: ({ raft, bytes, signal }) => {
