@@ -94,6 +94,30 @@ function holdSnapshotFiles({ machine }: SimulatedNode): () => void {
   return resolve;
 }
 
+/** Overwrites 8 MiB of values while a follower with little memory writes a snapshot. */
+async function overwriteDuringSnapshot() {
+  const { world, leader, put, memory } = await MemoryWorld.open(3);
+  memory.limitBytes = 1024 * MIB;
+  const putAll = async () => {
+    for (let number = 0; number < 16; number += 1) assert.ok(await put(`key/${number}`));
+    await world.pass(1_000);
+  };
+  await putAll();
+  const follower = world.others(leader)[0]!;
+  memoryOf(follower).otherProcessBytes = 50 * MIB;
+  const resumeSnapshot = holdSnapshotFiles(follower);
+  const snapshot = follower.running!.raft.client.triggerSnapshot({ timeoutMs: 60_000 });
+  await world.pass(100);
+  const bytesBefore = world.stateBytesOf(follower);
+  await putAll();
+  const endSnapshot = () => {
+    resumeSnapshot();
+    return world.settle(snapshot);
+  };
+  const grownBytes = world.stateBytesOf(follower) - bytesBefore;
+  return { world, leader, follower, grownBytes, endSnapshot };
+}
+
 describe("A leader near its memory limit", () => {
   it("refuses new keys, and accepts as many again after a deletion", async () => {
     const { world, store, fill } = await MemoryWorld.open();
@@ -267,28 +291,27 @@ describe("A cluster with memory limits", () => {
   });
 
   it("stops applying on a follower whose snapshot retains too many old values", async () => {
-    const { world, leader, put, memory } = await MemoryWorld.open(3);
-    memory.limitBytes = 1024 * MIB;
-    const putAll = async () => {
-      for (let number = 0; number < 16; number += 1) assert.ok(await put(`key/${number}`));
-    };
-    await putAll();
-    await world.pass(1_000);
-    const follower = world.others(leader)[0]!;
-    memoryOf(follower).otherProcessBytes = 50 * MIB;
-    const resumeSnapshot = holdSnapshotFiles(follower);
-    const snapshot = follower.running!.raft.client.triggerSnapshot();
-    await world.pass(100);
-    const bytesBefore = world.stateBytesOf(follower);
-    await putAll();
-    await world.pass(1_000);
-    const grownBytes = world.stateBytesOf(follower) - bytesBefore;
+    const { world, leader, follower, grownBytes, endSnapshot } = await overwriteDuringSnapshot();
     assert.ok(grownBytes > 0 && grownBytes < 4 * MIB, `${grownBytes} bytes`);
     assert.equal(follower.running!.status().commitIndex, leader.running!.status().commitIndex);
-    resumeSnapshot();
-    await world.settle(snapshot);
+    await endSnapshot();
     await world.pass(1_000);
     assert.equal(new Set(world.hashes).size, 1);
+  });
+
+  it("aborts that snapshot and accepts a deletion, if such a follower is elected", async () => {
+    const { world, leader, follower, endSnapshot } = await overwriteDuringSnapshot();
+    // Only the follower has the last entry, so the third node cannot be elected.
+    const [third] = world.others(leader, follower);
+    world.cluster.crash(third!, "kill");
+    await world.settle(world.storeAt(leader).delete("key/0"));
+    world.cluster.crash(leader, "kill");
+    world.cluster.start(third!);
+    await world.until(() => world.cluster.leader === follower);
+    assert.equal(await world.accepts(world.storeAt(follower).delete("key/1")), true);
+    // The client requests another snapshot.
+    await endSnapshot();
+    assert.equal(follower.running!.raft.readings().raft!.snapshots.failed, 1);
   });
 
   it("frees deleted values on a follower, even while it may not collect garbage", async () => {

@@ -28,6 +28,7 @@ import { assert } from "../../../base/assert.ts";
 import {
   InvalidRequestError,
   NoQuorumError,
+  OverloadedError,
   ShutdownError,
   StorageError,
 } from "../../../base/errors.ts";
@@ -137,6 +138,8 @@ export class SnapshotTaker {
   runningEnd: Promise<void> | null = null;
   /** Describes the last attempt if it has failed, and counts the failures in a row. */
   failure: { count: number; lacksSpace: boolean; writtenBytes: number } | null = null;
+  /** Set if the running snapshot must fail. */
+  #abortReason: string | null = null;
   readonly #options: SnapshotTakerOptions;
   readonly #driver: TakerDriver;
   readonly #everyEntries: number;
@@ -408,6 +411,11 @@ export class SnapshotTaker {
   }
 
   /** A write in progress ends when the snapshot store closes. */
+  /** Fails the running snapshot before its next chunk. It is retried like any failed snapshot. */
+  abort(reason: string): void {
+    this.#abortReason = reason;
+  }
+
   stop(): void {
     this.#isStopped = true;
     if (this.#changeRecheckTimer !== null) this.#options.clock.clearTimer(this.#changeRecheckTimer);
@@ -500,6 +508,7 @@ export class SnapshotTaker {
     assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
     this.#isEarlyStartDue = false;
+    this.#abortReason = null;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
     const running = this.running = { bytes: this.nextBytes(), writtenBytes: 0 };
@@ -561,6 +570,14 @@ export class SnapshotTaker {
     if (this.#canBegin) this.#beginSnapshot();
   }
 
+  #untilAborted(chunks: StateChunks): StateChunks {
+    const next = (): IteratorResult<Uint8Array, void> => {
+      if (this.#abortReason === null) return chunks.next();
+      throw new OverloadedError(`The snapshot was aborted because ${this.#abortReason}`);
+    };
+    return { ...chunks, next };
+  }
+
   async #takeSnapshot(running: RunningSnapshot): Promise<StoredSnapshot> {
     const { clock, gate, random, snapshots: store, logger } = this.#options;
     const { index, appliedBytes, applyMs } = this.#appliedPosition;
@@ -575,7 +592,7 @@ export class SnapshotTaker {
       const chunks = this.#driver.diskSpace.track(gate.takeSnapshot(), running);
       // The next start rejects a mark that is older than this snapshot.
       void this.#options.persistent?.save();
-      snapshot = await store.write(meta, chunks, past?.snapshots);
+      snapshot = await store.write(meta, this.#untilAborted(chunks), past?.snapshots);
     } catch (error) {
       // The failure does not matter if a newer snapshot has arrived from the leader meanwhile.
       const { latest } = store;
