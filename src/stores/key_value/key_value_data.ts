@@ -125,10 +125,8 @@ export function* deleteKeys(
     if (id !== NO_ENTRY) found.push(id);
     yield;
   }
-  // Such a deletion replaces all earlier changes, so only it can outgrow the usual ring.
-  if (table.history.isOn && found.length > table.history.bounds.changesMax) {
-    table.history.expectChanges(found.length);
-  }
+  // Growing the history step by step would leave the smaller rings as garbage.
+  if (table.history.isOn) table.history.reserve(found.length);
   for (const id of found) {
     deleteKey(data, id, revision);
     yield;

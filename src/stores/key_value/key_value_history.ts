@@ -297,9 +297,9 @@ export class KeyValueHistory {
     if (slotCount <= this.#ringMask) this.#resizeRing(slotCount);
   }
 
-  /** Grows the ring for this many further changes at once, which leaves no smaller rings as garbage. */
-  expectChanges(count: number): void {
-    const slotCount = ringSlotsFor(this.#usedSlotCount + count);
+  /** Grows the ring in one step until it can hold this many changes. */
+  reserve(changeCount: number): void {
+    const slotCount = ringSlotsFor(changeCount);
     if (slotCount > this.#ringMask + 1) this.#resizeRing(slotCount);
   }
 
@@ -525,7 +525,7 @@ export class KeyValueHistory {
     bytes: number,
   ): number {
     const number = this.#nextChangeNumber;
-    if (this.#usedSlotCount > this.#ringMask) this.expectChanges(1);
+    if (this.#usedSlotCount > this.#ringMask) this.reserve(this.#usedSlotCount + 1);
     const slot = number & this.#ringMask;
     this.#revisions[slot] = revision;
     this.#previousEntries[slot] = previous;

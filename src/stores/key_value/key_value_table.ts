@@ -10,6 +10,7 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
+import { HISTORY_CHANGES_DEFAULT } from "../../base/limits.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import type { Index } from "../../base/types.ts";
 import type { PlainPut } from "../../core/wire/messages/kv_codec.ts";
@@ -44,8 +45,6 @@ const INDEX_SLOT_BYTES = 24;
 
 /** A deletion needs this much per key: for its list, its change, and a snapshot of that change. */
 const DELETION_BYTES_PER_KEY = 48;
-/** The node's reserves cover a deletion of this many keys. */
-const DELETION_KEYS_UNCOUNTED = 4096;
 
 /** Restored keys enter the index in groups, so that their CPU cache misses overlap. */
 const RESTORE_GROUP_KEYS = 128;
@@ -107,7 +106,7 @@ export class KeyValueTable {
   #unindexedRestoredIds: EntryId[] = [];
   /** The pool of `deletionBytes`, whose unit is one key. */
   readonly #deletionPool: MemoryPool = {
-    growthFor: (count) => this.#deletionBytesFor(this.count + count) - this.deletionBytes,
+    growthFor: (count) => deletionBytesFor(this.count + count) - this.deletionBytes,
   };
   /** Reused for every write, to avoid allocations. */
   readonly #reusedFields: WrittenFields = {
@@ -153,12 +152,7 @@ export class KeyValueTable {
 
   /** The new memory that a deletion of all keys would need, because the history records each key. */
   get deletionBytes(): number {
-    return this.#deletionBytesFor(this.count);
-  }
-
-  #deletionBytesFor(keyCount: number): number {
-    const bytes = DELETION_BYTES_PER_KEY * (keyCount - DELETION_KEYS_UNCOUNTED);
-    return Math.max(0, bytes - this.history.ringBytes);
+    return deletionBytesFor(this.count);
   }
 
   /** Returns the most that a put can need. */
@@ -514,6 +508,11 @@ export class KeyValueTable {
       if (generation <= view.generation) view.copyBeforeWrite(id);
     }
   }
+}
+
+/** A smaller deletion fits the usual history, or else the node's reserves. */
+function deletionBytesFor(keyCount: number): number {
+  return DELETION_BYTES_PER_KEY * Math.max(0, keyCount - HISTORY_CHANGES_DEFAULT);
 }
 
 /** `sum` is the combined hash of the key and value. */

@@ -28,11 +28,10 @@ function thinnedTable(count: number, valueBytes: number) {
   return { table, view, put, reclaim };
 }
 
-/** Returns a table with a history of 1,000 changes, and a function that deletes all keys at once. */
+/** Returns a table with the default history, and a function that deletes all keys at once. */
 function filledTable(count: number, valueBytes: number) {
   const table = new KeyValueTable();
   table.history.begin(0);
-  table.history.keep({ changesMax: 1_000, bytesMax: 2 ** 20 });
   for (let number = 0; number < count; number += 1) {
     const write = { found: NO_ENTRY, value: new Uint8Array(valueBytes), attachment: null };
     table.put(keyOf(number), { ...write, revision: number + 1 });
@@ -60,11 +59,11 @@ describe("A deletion of all keys", () => {
   });
 
   it("needs no memory that the table has not counted, and returns it with the history", () => {
-    const { table, deleteAll } = filledTable(30_000, 1);
+    const { table, deleteAll } = filledTable(200_000, 1);
     const { memoryBytes, history: { ringBytes } } = table;
-    assert.equal(deleteAll(), 30_000);
+    assert.equal(deleteAll(), 200_000);
     assert.ok(table.memoryBytes <= memoryBytes, `${table.memoryBytes} > ${memoryBytes}`);
-    assert.deepEqual(table.history.keyOf(table.history.end - 1), keyOf(29_999));
+    assert.deepEqual(table.history.keyOf(table.history.end - 1), keyOf(199_999));
     table.history.compact(table.history.lastRevision + 1);
     while (table.reclaimSome());
     assert.equal(table.history.ringBytes, ringBytes);
