@@ -143,12 +143,16 @@ export class MemoryBudgets {
 
   /** True if the budget may hold `bytes` in total now. */
   fits(budget: Budget, bytes: number): boolean {
-    if (bytes <= UNCHECKED_BYTES) return true;
+    if (bytes <= UNCHECKED_BYTES || bytes <= GUARANTEED_PART * this.bytesMax(budget)) return true;
+    return bytes <= this.availableBytes(budget);
+  }
+
+  /** Returns how much the budget may hold in total now. It always reads the gauge. */
+  availableBytes(budget: Budget): number {
     const bytesMax = this.bytesMax(budget);
-    if (bytes <= GUARANTEED_PART * bytesMax) return true;
     const reserve = FAILING_BUDGETS.includes(budget) ? WORK_RESERVE : BUFFER_RESERVE;
     const spareBytes = spareMemoryBytes(this.#gauge?.read(), reserve);
-    return bytes <= Math.min(bytesMax, SPARE_PART * spareBytes);
+    return Math.max(GUARANTEED_PART * bytesMax, Math.min(bytesMax, SPARE_PART * spareBytes));
   }
 }
 

@@ -42,6 +42,8 @@ const FEW_CONNECTIONS = 512;
 
 /** The approximate memory of an idle connection. */
 const CONNECTION_BYTES = 10 * 1024;
+/** With fewer connections, the node does not read its memory gauge for each new one. */
+const UNCHECKED_CONNECTIONS = 128;
 
 const RAISE_LIMIT = "raise the open file limit of this process (LimitNOFILE, ulimit -n)";
 
@@ -268,7 +270,7 @@ export class ConnectionLimits {
   }
 
   #clientsMax(clients: ServedClients): number {
-    return this.#limit.clientsMax - this.#reservedForOthers(clients);
+    return this.#allClientsMax - this.#reservedForOthers(clients);
   }
 
   #clientRefusal(host: string, clients: ServedClients): string | null {
@@ -277,13 +279,7 @@ export class ConnectionLimits {
       this.#recordOverload(clientsMax);
       return limitReason(clientsMax);
     }
-    if (clients.countFrom(host) >= this.#perAddressMax) return this.#refuseHost(host);
-    const count = this.#byRank.client.size;
-    if (this.#budgets.fits("idleConnections", CONNECTION_BYTES * (count + 1))) return null;
-    const reason = `the node has no memory for more than ${count} client connections`;
-    const fix = "close some, use another node, or raise the node's memory limit";
-    this.#reports.reportRejection("memory", { client: "", reason, fix });
-    return `${reason}: ${fix}`;
+    return clients.countFrom(host) >= this.#perAddressMax ? this.#refuseHost(host) : null;
   }
 
   /** Returns a reason if there is no room. The newest connection of the lowest rank is closed. */
@@ -327,8 +323,16 @@ export class ConnectionLimits {
     return this.#limit.connectionsMax < (this.#bounds.connectionsMax ?? CONNECTIONS_MAX);
   }
 
-  get #perAddressMax(): number {
+  /** The limit for all clients, which the free memory may lower. */
+  get #allClientsMax(): number {
     const { clientsMax } = this.#limit;
+    if (this.#slots.size < UNCHECKED_CONNECTIONS) return clientsMax;
+    const bytes = this.#budgets.availableBytes("idleConnections");
+    return Math.min(clientsMax, Math.floor(bytes / CONNECTION_BYTES));
+  }
+
+  get #perAddressMax(): number {
+    const clientsMax = this.#allClientsMax;
     const share = Math.floor(clientsMax * ADDRESS_CONNECTIONS_SHARE);
     return this.#bounds.connectionsPerAddress ??
       Math.max(share, Math.min(clientsMax, FEW_CONNECTIONS));
@@ -336,7 +340,7 @@ export class ConnectionLimits {
 
   /** Returns the number of unused slots that are reserved for other nodes on the port. */
   #reservedForOthers(clients: ServedClients): number {
-    const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharingNodes.size));
+    const share = Math.floor(this.#allClientsMax / (2 * this.#sharingNodes.size));
     let reserved = 0;
     for (const other of this.#sharingNodes) {
       if (other !== clients) reserved += Math.max(0, share - other.count);
@@ -365,10 +369,15 @@ export class ConnectionLimits {
     this.#logger.error("Connection limit reached, rejecting new connections", {
       event: "connection_limit_reached",
       connectionsMax: this.#limit.connectionsMax,
-      clientsMax: this.#limit.clientsMax,
+      clientsMax: this.#allClientsMax,
       ...(openFilesMax === null ? {} : { openFilesMax }),
-      fix: this.#isShortOfFiles ? RAISE_LIMIT : "check which clients open so many connections",
+      fix: this.#overloadFix,
     });
+  }
+
+  get #overloadFix(): string {
+    if (this.#allClientsMax < this.#limit.clientsMax) return "raise the node's memory limit";
+    return this.#isShortOfFiles ? RAISE_LIMIT : "check which clients open so many connections";
   }
 
   #checkOverloadEnd(): void {

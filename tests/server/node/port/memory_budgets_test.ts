@@ -64,20 +64,21 @@ describe("A node of 256 MiB", () => {
     assert.deepEqual(cachedMib, [16, 2]);
   });
 
-  it("admits fewer clients while the state is full, but still an operator", () => {
-    const clientCounts = [50, 200].map((usedMib) => {
+  it("admits fewer clients while the state is full, and keeps a part for other hosts", () => {
+    const outcomes = [50, 200].map((usedMib) => {
       const { clock, budgets } = smallNode(usedMib);
       const reports = new LimitReports(clock, silentLogger);
       const limits = new ConnectionLimits({}, silentLogger, reports, budgets);
       const clients = new ServedClients();
-      const newStream = () => ({ remoteAddress: "10.0.0.1:1000" }) as ByteStream;
-      for (let count = 0; count < 3_000; count += 1) limits.track(newStream(), clients);
-      const operator = newStream();
-      limits.track(operator);
-      assert.equal(limits.admit(operator, "operator", clients), null);
-      return clients.count;
+      const connect = (host: string, count: number): number => {
+        for (let at = 0; at < count; at += 1) {
+          limits.track({ remoteAddress: `${host}:1000` } as ByteStream, clients);
+        }
+        return clients.countFrom(host);
+      };
+      return [connect("10.0.0.1", 2_000), connect("10.0.0.2", 1_000), limits.isFull(clients)];
     });
-    assert.deepEqual(clientCounts, [3_000, 819]);
+    assert.deepEqual(outcomes, [[2_000, 1_000, false], [614, 205, true]]);
   });
 
   it("collects the garbage of a rejected request", () => {
