@@ -88,7 +88,7 @@ describe("ApplyLoop", () => {
   /** Applies fast commands and then slow ones. `longestMs` is the longest turn of the event loop. */
   async function applyAll(
     create: (spend: (context: ApplyContext) => void) => StateMachine,
-    { isCached }: { readonly isCached: boolean },
+    { isCached, otherWorkMs = 0 }: { readonly isCached: boolean; readonly otherWorkMs?: number },
   ): Promise<{ readonly longestMs: number; readonly last: AppliedPosition }> {
     const clock = new DriverClock();
     // Each deferred callback starts a turn of the event loop.
@@ -98,6 +98,7 @@ describe("ApplyLoop", () => {
     clock.defer = (callback) =>
       defer(() => {
         turnMs = 0;
+        clock.atMs += otherWorkMs;
         callback();
       });
     const machine = create(({ index }) => {
@@ -153,6 +154,31 @@ describe("ApplyLoop", () => {
       assert.equal(last.applyMs, (COUNT - FAST_COUNT) * SLOW_MS);
     });
   }
+
+  it("applies for as long as other work has taken, up to 100 ms more than usual", async () => {
+    const longest: number[] = [];
+    for (const otherWorkMs of [50, 500]) {
+      longest.push((await applyAll(slowCounter, { isCached: true, otherWorkMs })).longestMs);
+    }
+    assert.deepEqual(longest, [50 + SLOW_MS, 100 + SLOW_MS]);
+  });
+
+  it("applies several parts of a long command in one turn only after other work", async () => {
+    const inParts = (spend: (context: ApplyContext) => void) =>
+      new class extends KeyValueStore {
+        #partCount = 0;
+        override applyPart(...call: Parameters<KeyValueStore["applyPart"]>): Uint8Array | null {
+          spend(call[3]);
+          const isLastPart = call[3].index <= FAST_COUNT || ++this.#partCount % 20 === 0;
+          return isLastPart ? super.applyPart(...call) : null;
+        }
+      }();
+    const longest: number[] = [];
+    for (const otherWorkMs of [0, 50]) {
+      longest.push((await applyAll(inParts, { isCached: true, otherWorkMs })).longestMs);
+    }
+    assert.deepEqual(longest, [SLOW_MS, 50]);
+  });
 
   it("yields to the event loop after applying at most 32 slow key-value commands in a row", async () => {
     const { longestMs } = await applyAll((spend) =>
