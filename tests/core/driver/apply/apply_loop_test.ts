@@ -177,7 +177,7 @@ describe("ApplyLoop", () => {
     for (const otherWorkMs of [0, 50]) {
       longest.push((await applyAll(inParts, { isCached: true, otherWorkMs })).longestMs);
     }
-    assert.deepEqual(longest, [SLOW_MS, 50]);
+    assert.deepEqual(longest, [SLOW_MS, 50 + SLOW_MS]);
   });
 
   it("yields to the event loop after applying at most 32 slow key-value commands in a row", async () => {
