@@ -270,7 +270,10 @@ export class ConnectionLimits {
   }
 
   #clientsMax(clients: ServedClients): number {
-    return this.#allClientsMax - this.#reservedForOthers(clients);
+    // `isFull` counts the connections of other nodes too, but they must not use the clients' memory.
+    const nodeCount = this.#byRank.peer.size + this.#byRank.forwarder.size;
+    const allMax = Math.min(this.#limit.clientsMax, this.#allClientsMax + nodeCount);
+    return allMax - this.#reservedForOthers(clients);
   }
 
   #clientRefusal(host: string, clients: ServedClients): string | null {

@@ -70,6 +70,11 @@ describe("A node of 256 MiB", () => {
       const reports = new LimitReports(clock, silentLogger);
       const limits = new ConnectionLimits({}, silentLogger, reports, budgets);
       const clients = new ServedClients();
+      for (let count = 0; count < 40; count += 1) {
+        const peer = { remoteAddress: "10.0.0.9:1000" } as ByteStream;
+        limits.track(peer);
+        limits.admit(peer, "peer", clients);
+      }
       const connect = (host: string, count: number): number => {
         for (let at = 0; at < count; at += 1) {
           limits.track({ remoteAddress: `${host}:1000` } as ByteStream, clients);
