@@ -309,6 +309,8 @@ describe("A cluster with memory limits", () => {
     world.cluster.start(third!);
     await world.until(() => world.cluster.leader === follower);
     assert.equal(await world.accepts(world.storeAt(follower).delete("key/1")), true);
+    // The keys and their history need 16 MiB, and the snapshot would retain another 8 MiB.
+    assert.ok(world.stateBytesOf(follower) < 20 * MIB, `${world.stateBytesOf(follower)} bytes`);
     // The client requests another snapshot.
     await endSnapshot();
     assert.equal(follower.running!.raft.readings().raft!.snapshots.failed, 1);

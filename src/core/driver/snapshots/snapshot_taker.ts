@@ -138,8 +138,7 @@ export class SnapshotTaker {
   runningEnd: Promise<void> | null = null;
   /** Describes the last attempt if it has failed, and counts the failures in a row. */
   failure: { count: number; lacksSpace: boolean; writtenBytes: number } | null = null;
-  /** Set if the running snapshot must fail. */
-  #abortReason: string | null = null;
+  #abortRunning: ((reason: string) => void) | null = null;
   readonly #options: SnapshotTakerOptions;
   readonly #driver: TakerDriver;
   readonly #everyEntries: number;
@@ -410,12 +409,12 @@ export class SnapshotTaker {
     });
   }
 
-  /** A write in progress ends when the snapshot store closes. */
-  /** Fails the running snapshot before its next chunk. It is retried like any failed snapshot. */
+  /** Frees the memory of the running snapshot at once. It fails, and is retried as usual. */
   abort(reason: string): void {
-    this.#abortReason = reason;
+    this.#abortRunning?.(reason);
   }
 
+  /** A write in progress ends when the snapshot store closes. */
   stop(): void {
     this.#isStopped = true;
     if (this.#changeRecheckTimer !== null) this.#options.clock.clearTimer(this.#changeRecheckTimer);
@@ -508,7 +507,6 @@ export class SnapshotTaker {
     assert(!this.#isTaking, "another snapshot is being taken");
     this.#isTaking = true;
     this.#isEarlyStartDue = false;
-    this.#abortReason = null;
     const waiters = this.#waiters.splice(0);
     const { clock, logger } = this.#options;
     const running = this.running = { bytes: this.nextBytes(), writtenBytes: 0 };
@@ -537,7 +535,7 @@ export class SnapshotTaker {
 
   #onSnapshotFinished(): void {
     this.#isTaking = false;
-    this.running = this.runningEnd = null;
+    this.running = this.runningEnd = this.#abortRunning = null;
     this.#lastAttemptEndMs = this.#options.clock.nowMs();
     this.#beginForWaiters();
     this.#driver.diskSpace.updateReserve();
@@ -571,9 +569,15 @@ export class SnapshotTaker {
   }
 
   #untilAborted(chunks: StateChunks): StateChunks {
+    let error: OverloadedError | null = null;
+    this.#abortRunning = (reason) => {
+      error = new OverloadedError(`The snapshot was aborted because ${reason}`);
+      chunks.return?.();
+    };
     const next = (): IteratorResult<Uint8Array, void> => {
-      if (this.#abortReason === null) return chunks.next();
-      throw new OverloadedError(`The snapshot was aborted because ${this.#abortReason}`);
+      // The closed chunks would look like the end of a complete snapshot.
+      if (error !== null) throw error;
+      return chunks.next();
     };
     return { ...chunks, next };
   }
