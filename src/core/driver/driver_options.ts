@@ -119,6 +119,8 @@ export interface DriverOptions extends NodeSettings {
   readonly limitReports: LimitReports;
   /** Default: only the fixed limits apply. */
   readonly budgets?: MemoryBudgets | undefined;
+  /** True if no application and no other node uses the event loop. Default: false. */
+  readonly ownsProcess?: boolean;
   /** Default: no response waits for memory. */
   readonly responses?: UnsentResponses | undefined;
   readonly clusterId: ClusterId;

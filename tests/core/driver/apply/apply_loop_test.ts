@@ -88,7 +88,7 @@ describe("ApplyLoop", () => {
   /** Applies fast commands and then slow ones. `longestMs` is the longest turn of the event loop. */
   async function applyAll(
     create: (spend: (context: ApplyContext) => void) => StateMachine,
-    { isCached, otherWorkMs = 0 }: { readonly isCached: boolean; readonly otherWorkMs?: number },
+    { isCached = true, otherWorkMs = 0, ownsProcess = true },
   ): Promise<{ readonly longestMs: number; readonly last: AppliedPosition }> {
     const clock = new DriverClock();
     // Each deferred callback starts a turn of the event loop.
@@ -130,7 +130,9 @@ describe("ApplyLoop", () => {
         clock.atMs += 1;
       },
     };
-    const options = { clock, log, gate: new CommandGate(machine), appliedPosition: last };
+    const gate = new CommandGate(machine);
+    const timing = { ownsProcess, electionTimeoutMs: 1_000 };
+    const options = { clock, log, gate, appliedPosition: last, ...timing };
     new ApplyLoop(options, follower, { cache, proposals: new Proposals() }).applyUpTo(COUNT);
     await clock.runUntilIdle();
     assert.equal(last.index, COUNT);
@@ -155,12 +157,17 @@ describe("ApplyLoop", () => {
     });
   }
 
-  it("applies for as long as other work has taken, up to 100 ms more than usual", async () => {
+  it("applies for as long as other work has taken, up to a tenth of the election timeout", async () => {
     const longest: number[] = [];
     for (const otherWorkMs of [50, 500]) {
       longest.push((await applyAll(slowCounter, { isCached: true, otherWorkMs })).longestMs);
     }
     assert.deepEqual(longest, [50 + SLOW_MS, 100 + SLOW_MS]);
+  });
+
+  it("does not lengthen the slices of an embedded node", async () => {
+    const { longestMs } = await applyAll(slowCounter, { otherWorkMs: 50, ownsProcess: false });
+    assert.equal(longestMs, SLOW_MS);
   });
 
   it("applies several parts of a long command in one turn only after other work", async () => {
