@@ -84,6 +84,7 @@ export function configurationIn(format: number): object {
     lastId: 11,
     removedAutomatically: [8, 9],
     removedByOperator: [10, 11],
+    revocations: [{ id: idOf(11), name: "former client", source: idOf(12) }],
   };
 }
 

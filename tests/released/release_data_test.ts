@@ -16,6 +16,21 @@ import { skip } from "../stores/sql/sqlite/child_kit.ts";
 import { dumpKeys, dumpSql, parcelsWith, runSql } from "./stored_state.ts";
 
 const FIXTURES = fileURLToPath(new URL("../testdata/formats", import.meta.url));
+const RELEASES = [
+  "0.4.0",
+  "0.5.0",
+  "0.6.0",
+  "0.7.0",
+  "0.8.0",
+  "0.9.0",
+  "0.10.0",
+  "0.11.0",
+  "0.12.0",
+];
+
+function releasesSince(first: string): string[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
 
 function expectedOf(name: string) {
   return JSON.parse(readFileSync(join(FIXTURES, `${name}.json`), "utf8"));
@@ -153,7 +168,7 @@ function testRelease(release: string): void {
   }
 }
 
-for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
+for (const release of releasesSince("0.4.0")) {
   describe(`the stored data of release ${release}`, () => testRelease(release));
 }
 
@@ -211,7 +226,7 @@ function testArchive(release: string): void {
   });
 }
 
-for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
+for (const release of releasesSince("0.5.0")) {
   describe(`the archive of release ${release}`, () => testArchive(release));
 }
 
@@ -236,6 +251,6 @@ function testEncryptedBackups(release: string): void {
   });
 }
 
-for (const release of ["0.8.0", "0.9.0", "0.10.0", "0.11.0"]) {
+for (const release of releasesSince("0.8.0")) {
   describe(`the encrypted backups of release ${release}`, () => testEncryptedBackups(release));
 }

@@ -8,7 +8,7 @@ import type { openDataDirectory } from "../../src/core/storage/directory/data_di
 export const RELEASES = new URL("../testdata/releases/", import.meta.url);
 
 /** The only release whose nodes and clients must work with this one. */
-export const PREVIOUS_RELEASE = "0.11.0-fa4700adc";
+export const PREVIOUS_RELEASE = "0.12.0-7a2b02b82";
 
 export const SEGMENT_BYTES = 64 * 1024;
 
