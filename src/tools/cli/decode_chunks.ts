@@ -21,6 +21,7 @@ const CHUNK_BYTES_MAX = 64 * 1024;
 
 const LINE_BREAK = /\r\n?|\n/g;
 
+export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 type Decoder = ReturnType<typeof strictDecoder>;
 
 /** Creates the error for input that is not text. `reason` is a sentence without its subject. */
@@ -41,7 +42,7 @@ function isPartialMark(bytes: Uint8Array): boolean {
 
 /** Reads until it is certain whether the input has a byte order mark. `all` is the whole input. */
 async function peekStart(
-  chunks: AsyncIterable<Uint8Array>,
+  chunks: Chunks,
 ): Promise<{ readonly start: Uint8Array; readonly all: AsyncIterable<Uint8Array> }> {
   const rest = (async function* () {
     yield* chunks;
@@ -85,7 +86,7 @@ function decodeValidPart(decoder: Decoder, bytes: Uint8Array): string {
  * text before that part, and then throws the result of `refuse`.
  */
 export async function* decodeChunks(
-  chunks: AsyncIterable<Uint8Array>,
+  chunks: Chunks,
   { encoding, refuse }: { readonly encoding?: string | undefined; readonly refuse: Refusal },
 ): AsyncGenerator<string, void> {
   const { start, all } = await peekStart(chunks);

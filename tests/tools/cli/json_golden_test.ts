@@ -36,6 +36,7 @@ const encoder = new TextEncoder();
 const UNCOVERED = [
   "sql clear-alarm",
   "tls revoked",
+  "sql migrate",
   "sql import",
   "sql export",
   "sql kill",

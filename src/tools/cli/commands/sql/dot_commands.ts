@@ -7,7 +7,13 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { unquote } from "../../../../stores/sql/text/tokenizer.ts";
 import type { CommandContext } from "../../command.ts";
 import { currentMode, type Display, MODES } from "./print_rows.ts";
-import { isQuit, isValidText, readStatements, type Statement } from "./statement_reader.ts";
+import {
+  isQuit,
+  isValidText,
+  readStatements,
+  type ReadThrough,
+  type Statement,
+} from "./statement_reader.ts";
 
 export const DOT_COMMANDS: string = ".tables [PATTERN], .schema [PATTERN], .indexes [TABLE], " +
   ".mode [MODE], .headers on|off, .timer on|off, .read FILE, .import FILE TABLE, .quit";
@@ -33,7 +39,7 @@ function misuse({ text, keyword }: Statement, usage: string, ...advice: string[]
  * Returns a statement's place in the input, such as `line 3 of a.sql`, or "" without a statement.
  */
 export function positionOf(statement: Statement | undefined): string {
-  if (statement === undefined) return "";
+  if (statement === undefined || statement.isAdded) return "";
   return `line ${statement.line}${statement.file === undefined ? "" : ` of ${statement.file}`}`;
 }
 
@@ -94,12 +100,15 @@ export function importArguments(statement: Statement): { file: string; table: st
 /**
  * Replaces each `.read` with the statements of its file. In a file, `.quit` ends only that file.
  *
- * @param openFiles The files that are being read. The last one is the source of `input`.
+ * @param options.openFiles The files that are being read. The last one is the source of `input`.
  */
 export async function* expandReads(
   context: CommandContext,
   input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>,
-  openFiles: readonly string[] = [],
+  { through = (open) => open(), openFiles = [] }: {
+    readonly through?: ReadThrough;
+    readonly openFiles?: readonly string[];
+  } = {},
 ): AsyncGenerator<Statement[], void> {
   // Undefined for the user's own input, whose `.quit` is passed on to the caller.
   const file = openFiles.at(-1);
@@ -120,8 +129,8 @@ export async function* expandReads(
       const [path, extra] = argumentsOf(statement);
       if (!path || extra !== undefined) throw misuse(statement, "FILE", "quote a name with spaces");
       if (openFiles.includes(path)) throw misuse(statement, "FILE", "a file cannot read itself");
-      const script = readStatements(context.host.files.chunks(path), { file: path });
-      yield* expandReads(context, script, [...openFiles, path]);
+      const script = readStatements(through(() => context.host.files.chunks(path)), { file: path });
+      yield* expandReads(context, script, { through, openFiles: [...openFiles, path] });
     }
     yield pending;
   }

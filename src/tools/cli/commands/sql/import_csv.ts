@@ -74,6 +74,8 @@ interface ImportOptions extends CsvSource {
   readonly stream: SqlStream;
   readonly table: string;
   readonly allowDigitLoss?: boolean;
+  /** True if the open transaction is the one that `raft sql` adds to a script. */
+  readonly isInScript?: boolean;
 }
 
 interface Imported {
@@ -224,8 +226,9 @@ class TableLoader {
     const isNested = stream.isInTransaction;
     await this.#run(isNested ? "SAVEPOINT csv_import" : "BEGIN IMMEDIATE");
     try {
+      const canDefer = !isNested || this.#options.isInScript;
       if (this.#isNewTable) await this.#run(`CREATE TABLE ${this.#definition}`);
-      else if (!isNested && (await this.#queryAboutTable(FIND_SELF_REFERENCE)).length > 0) {
+      else if (canDefer && (await this.#queryAboutTable(FIND_SELF_REFERENCE)).length > 0) {
         // The table references itself, so a row may need a row of a later batch. Check the foreign
         // keys only at the commit. In the user's own transaction, the pragma would outlast the import.
         await this.#run("PRAGMA defer_foreign_keys = ON");

@@ -47,6 +47,11 @@ const IMPORT_INSTEAD = "to load a dump, run: raft sql import FILE";
 const ALLOW_DROP = "another table references these rows; to drop the table anyway, first run " +
   "PRAGMA foreign_keys = OFF in the same script or session, outside a transaction";
 
+export const LARGE_SCRIPT_FIXES: readonly string[] = [
+  "to run and commit each statement as it arrives, add --autocommit",
+  "to load a dump, run: raft sql import FILE",
+];
+
 const FIXES: Readonly<Record<string, string[]>> = {
   DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],
   OUTCOME_UNKNOWN: [RETRY_SAFELY],
@@ -75,6 +80,15 @@ export function sqlFailure({ code, message }: SqlError, sql: string = ""): Comma
     fix: FIXES[code] ?? (namesWritableSchema(message) ? [IMPORT_INSTEAD] : dropFix),
     isRetryable: exit === ExitCode.noQuorum,
   });
+}
+
+/** Adds advice if a statement has exceeded a limit of the transaction around its script. */
+export function withScriptSizeAdvice(failure: CommandFailure): CommandFailure {
+  const exceedsLimit = ["TRANSACTION_TOO_LARGE", "RESPONSE_TOO_LARGE"]
+    .some((code) => hasSqlCode(failure, code));
+  if (!exceedsLimit) return failure;
+  const fix = [...failure.fix, ...LARGE_SCRIPT_FIXES];
+  return new CommandFailure(failure.message, { ...failure, fix });
 }
 
 export function interruptedFailure(outcome: string): CommandFailure {
