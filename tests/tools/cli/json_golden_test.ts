@@ -32,7 +32,7 @@ const FOLDER = join(TESTS, "testdata", "json");
 const REWRITE = process.env.JSON_SHAPES === "rewrite";
 const TOKEN = "0123456789abcdef";
 const encoder = new TextEncoder();
-/** These commands need real processes. sql_command_test.ts pins the JSON of the SQL commands. */
+/** These commands need real processes. commands/sql pins the JSON of the SQL commands. */
 const UNCOVERED = [
   "sql clear-alarm",
   "tls revoked",
