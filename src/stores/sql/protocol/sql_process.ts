@@ -103,9 +103,9 @@ export interface SqlReport {
   /** True if a transaction has ended that may have changed the query planner's statistics. */
   readonly hasAnalyzed?: boolean;
   /**
-   * True if SQLite is older than 3.50.2, and `ROLLBACK TO` or a failed write has undone a part of
-   * the pipeline's transaction. If the transaction had exceeded SQLite's cache, its frames in the
-   * WAL can then lack their checksums.
+   * True if SQLite is older than 3.50.2, and `ROLLBACK TO`, a failed write or the trial of an
+   * `ALTER TABLE` has undone a part of the pipeline's transaction. If the transaction had exceeded
+   * SQLite's cache, its frames in the WAL can then lack their checksums.
    */
   readonly mayLackChecksums?: boolean;
   /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */

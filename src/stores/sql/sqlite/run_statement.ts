@@ -189,7 +189,11 @@ export function describeStatement(connection: Connection, statement: Statement):
 }
 
 /** Runs a statement in a savepoint, and undoes it if an expression or the encoding fails. */
-export function withSavepoint(connection: Connection, read: () => string): string {
+export function withSavepoint(
+  connection: Connection,
+  read: () => string,
+  { undoesEveryError = false }: { readonly undoesEveryError?: boolean } = {},
+): string {
   const isOutermost = !connection.isInTransaction;
   const { counters } = connection;
   counters.runUncounted("SAVEPOINT _raft_statement");
@@ -198,7 +202,7 @@ export function withSavepoint(connection: Connection, read: () => string): strin
   } catch (error) {
     // After a violated constraint, the statement's conflict clause has decided what remains.
     const isOwn = error instanceof SqlError || !("errcode" in (error as object));
-    const mustUndo = isOwn || sqlErrorCode(error) === "SQLITE_ERROR";
+    const mustUndo = undoesEveryError || isOwn || sqlErrorCode(error) === "SQLITE_ERROR";
     if (mustUndo && connection.isInTransaction) connection.queryRow("ROLLBACK TO _raft_statement");
     throw error;
   } finally {

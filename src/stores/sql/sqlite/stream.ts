@@ -536,6 +536,8 @@ export class Stream {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
       return runRequiringColumns(connection, statement, (checked) => {
+        // The checked form of an `ALTER TABLE` is a trial, which is rolled back.
+        this.#hasUndonePart ||= checked !== statement && statement.verb === "alter";
         const rewritten = rewriteStatement(
           withVectorSyntax(connection, checked, input),
           connection,

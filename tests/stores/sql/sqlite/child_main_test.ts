@@ -126,11 +126,13 @@ describe("the SQLite child process", () => {
         ["SAVEPOINT a", "INSERT INTO t VALUES (1)", "ROLLBACK TO a"],
         ["INSERT INTO t VALUES (1), (1)"],
         ["INSERT INTO t VALUES (1), (json('{')) RETURNING a"],
+        // The check of the quoted name undoes a trial of the statement.
+        ['ALTER TABLE t ADD b CHECK ("a" > 0)'],
       ];
       for (const undo of waysToUndo) {
         await child.run(["BEGIN", ...undo]);
         const commit = await child.run(["COMMIT"]);
-        const next = await child.run(["BEGIN", "ROLLBACK", "INSERT INTO t VALUES (NULL)"]);
+        const next = await child.run(["BEGIN", "ROLLBACK", "INSERT INTO t DEFAULT VALUES"]);
         assert.deepEqual([commit.mayLackChecksums, next.mayLackChecksums], [isOld, false], undo[0]);
       }
     }),
