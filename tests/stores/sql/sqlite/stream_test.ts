@@ -307,6 +307,17 @@ describe("a stream in a SQLite process", () => {
     await start().expect(cases, { writes: "deny" });
   });
 
+  test("runs BEGIN CONCURRENT as BEGIN IMMEDIATE", async (child) => {
+    const begins = ["BEGIN CONCURRENT", "begin /**/ concurrent transaction named;"];
+    for (const begin of begins) {
+      await child.expect([[begin], ["INSERT INTO t VALUES (1)"], ["ROLLBACK"]]);
+      await child.expect([["SELECT count(*) FROM t", "0"]]);
+    }
+    await child.expect([["BEGIN CONCURRENT nonsense", "SQLITE_ERROR"]]);
+    const read = [["BEGIN CONCURRENT"], ["SELECT count(*) FROM t", "0"], ["COMMIT"]] as const;
+    await child.expect(read, { writes: "deny" });
+  });
+
   test("reports a failed statement, and a write of a reader as denied", async (child) => {
     const cases = [
       [["SELECT 1"], undefined],
