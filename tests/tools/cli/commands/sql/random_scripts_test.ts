@@ -62,6 +62,14 @@ const REBUILD_END = "INSERT INTO copy SELECT * FROM parent; DROP TABLE parent; "
 
 const step = fc.oneof(
   { weight: 10, arbitrary: write },
+  // A check at the end cannot see a missed action if the id is used again.
+  {
+    weight: 3,
+    arbitrary: id.map((id) =>
+      `SAVEPOINT reuse; DELETE FROM parent WHERE id = ${id};
+        INSERT INTO parent VALUES (${id}, ${id}); RELEASE reuse`
+    ),
+  },
   {
     weight: 3,
     arbitrary: fc.constantFrom("BEGIN", "BEGIN IMMEDIATE", "COMMIT", "END", "ROLLBACK"),
@@ -119,8 +127,9 @@ describe("random scripts", () => {
     const drops = ["t", ...TABLES].map((name) => `DROP TABLE IF EXISTS ${name};`).join("");
     let successesWithKeysOff = 0;
     const steps = fc.array(step, { minLength: 4, maxLength: 16, size: "max" });
-    const property = fc.asyncProperty(schema, steps, async (setUp, candidates) => {
-      const steps = acceptedSteps(setUp, candidates);
+    const start = fc.constantFrom([], ["PRAGMA foreign_keys = OFF", "PRAGMA foreign_keys = ON"]);
+    const property = fc.asyncProperty(schema, start, steps, async (setUp, start, candidates) => {
+      const steps = acceptedSteps(setUp, [...start, ...candidates]);
       const expected = runLocally(setUp, steps)!;
       await bench.sql(`PRAGMA foreign_keys = OFF; ${drops} ${setUp}`);
       const script = `${steps.join(";\n")};`;
