@@ -13,7 +13,7 @@ import { fileURLToPath } from "node:url";
 import { DriverWriter } from "./kit/driver_writer.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
-import { assertExit, resultOf, runRaft } from "./kit/run_raft.ts";
+import { assertExit, raftCommand, resultOf, runRaft } from "./kit/run_raft.ts";
 import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
 import { startFaultProxy } from "./kit/sql_fault_proxy.ts";
 import { assertStopped, type TestNode } from "./kit/test_node.ts";
@@ -50,7 +50,12 @@ describe("the SQL store", () => {
       const cluster = await SqlCluster.create();
       try {
         await cluster.start();
-        const environment = { DATABASE_URL: cluster.urlOf(await cluster.follower()) };
+        const environment = {
+          DATABASE_URL: cluster.urlOf(await cluster.follower()),
+          RAFT_ENDPOINTS: cluster.base.endpoints.join(","),
+          TEST_RAFT_COMMAND: JSON.stringify(raftCommand),
+          ...cluster.base.variables,
+        };
         const command = ["node", "scenario.mjs"];
         assertExit(await runRaft([orm], { command, folder, environment }), 0);
         const authors = await cluster.execute("SELECT name FROM authors");
@@ -65,6 +70,21 @@ describe("the SQL store", () => {
       }
     });
   }
+
+  it("applies a folder of drizzle-kit with raft sql migrate", options, async () => {
+    const cluster = await SqlCluster.create({ nodeCount: 1 });
+    const source = fileURLToPath(new URL("../../examples/guestbook/migrations", import.meta.url));
+    const deploy = async () => (await cluster.base.document(["sql", "migrate", source])).applied;
+    try {
+      await cluster.start();
+      assert.deepEqual(await deploy(), ["0000_tables", "0001_fence"]);
+      await cluster.execute("INSERT INTO fences VALUES ('job', 2)");
+      assert.deepEqual(await deploy(), []);
+      await assert.rejects(cluster.execute("UPDATE fences SET token = 1"), /stale fencing token/);
+    } finally {
+      await cluster.base.dispose();
+    }
+  });
 
   it("alters columns and searches vectors as libSQL does", options, async () => {
     const cluster = await SqlCluster.create();

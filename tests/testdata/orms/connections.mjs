@@ -59,9 +59,9 @@ export const connections = {
 
   /** Needs `prisma generate`. */
   async "prisma"(url) {
-    const { PrismaLibSQL } = await import("@prisma/adapter-libsql");
+    const { PrismaLibSql } = await import("@prisma/adapter-libsql");
     const { PrismaClient } = await import("@prisma/client");
-    const db = new PrismaClient({ adapter: new PrismaLibSQL({ url }) });
+    const db = new PrismaClient({ adapter: new PrismaLibSql({ url }) });
     const insert = (rows) =>
       db.$transaction(async (transaction) => {
         for (const data of rows) await transaction.parts.create({ data });
