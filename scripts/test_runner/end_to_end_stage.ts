@@ -27,7 +27,7 @@ const PROCESSES = 4;
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
   ...["guides", "agenda_kills", "file_systems", "memory_limit", "memory_load"],
-  ...["sql_orms", "package", "examples", "self_managed_service"],
+  ...["sql_orms", "sql_migrate", "package", "examples", "self_managed_service"],
   ...["sql_operations", "chaos", "kubernetes", "http_lock", "cli_demo", "live_page", "commands"],
   ...["tls", "autopilot", "full_disk", "strace_failure", "mixed_runtimes", "http_api"],
   ...["durability_crash", "wire_capture", "failover", "operations", "sqlite_storage"],

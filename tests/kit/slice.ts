@@ -118,6 +118,9 @@ export const ENTRY_SPACE_SEEDS: Runs = { whole: 100, round: 6, slice: 1 };
 /** Comparisons of a follower's reads with real SQLite. */
 export const FOLLOWER_READ_SEEDS: Runs = { whole: 20, slice: 2 };
 
+/** Migrations of real SQL clusters whose leaders are killed. Each takes about ten seconds. */
+export const MIGRATE_SEEDS: Runs = { whole: 5, slice: 1 };
+
 /** Rolling deployments that do not wait between nodes. They take half as long. */
 export const HASTY_SEEDS: Runs = { whole: 50, round: 5, slice: 1 };
 

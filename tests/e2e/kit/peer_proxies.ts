@@ -18,9 +18,22 @@ export interface ProxyTarget {
   readonly port: number;
 }
 
+export interface Traffic {
+  readonly chunk: Uint8Array;
+  /** Node ids, or 0 for a client. */
+  readonly fromId: number;
+  readonly toId: number;
+  /** Identifies the connection. */
+  readonly connection: object;
+}
+
+/** Sees each chunk after a connection's first message. Returns false to cut that connection. */
+export type TrafficFilter = (traffic: Traffic) => boolean;
+
 class ProxiedConnection {
   readonly #dialer: Socket;
   readonly #target: ProxyTarget;
+  readonly #filter: TrafficFilter;
   /** Decodes the first message, which identifies the dialer. */
   readonly #decoder = new FrameDecoder();
   readonly #arrived: Uint8Array[] = [];
@@ -28,8 +41,9 @@ class ProxiedConnection {
   #dialerId: number | null = null;
   #node: Socket | null = null;
 
-  constructor(dialer: Socket, target: ProxyTarget) {
+  constructor(dialer: Socket, target: ProxyTarget, filter: TrafficFilter) {
     this.#dialer = dialer;
+    this.#filter = filter;
     this.#target = target;
     dialer.on("error", () => this.destroy());
     dialer.on("close", () => this.destroy());
@@ -39,7 +53,7 @@ class ProxiedConnection {
   start(isHeld: (connection: ProxiedConnection) => boolean): void {
     this.#dialer.on("data", (chunk: Uint8Array) => {
       if (this.#node !== null) {
-        this.#node.write(chunk);
+        this.#relay(this.#node, { chunk, fromId: this.#dialerId!, toId: this.#target.id });
         return;
       }
       this.#arrived.push(chunk);
@@ -79,10 +93,17 @@ class ProxiedConnection {
     this.#node?.destroy();
   }
 
+  #relay(to: Socket, traffic: Omit<Traffic, "connection">): void {
+    if (this.#filter({ ...traffic, connection: this })) to.write(traffic.chunk);
+    else this.destroy();
+  }
+
   #forward(): void {
     const node = connect({ host: "127.0.0.1", port: this.#target.port });
     this.#node = node;
-    node.on("data", (chunk: Uint8Array) => this.#dialer.write(chunk));
+    node.on("data", (chunk: Uint8Array) => {
+      this.#relay(this.#dialer, { chunk, fromId: this.#target.id, toId: this.#dialerId! });
+    });
     node.on("error", () => this.destroy());
     node.on("close", () => this.destroy());
     for (const chunk of this.#arrived.splice(0)) node.write(chunk);
@@ -90,6 +111,7 @@ class ProxiedConnection {
 }
 
 export class PeerProxies {
+  filter: TrafficFilter = () => true;
   readonly #servers: Server[] = [];
   readonly #connections = new Set<ProxiedConnection>();
   #isolatedId: number | null = null;
@@ -120,7 +142,7 @@ export class PeerProxies {
 
   #listen(target: ProxyTarget): Promise<void> {
     const server = createServer((socket) => {
-      const connection = new ProxiedConnection(socket, target);
+      const connection = new ProxiedConnection(socket, target, (traffic) => this.filter(traffic));
       this.#connections.add(connection);
       socket.once("close", () => this.#connections.delete(connection));
       connection.start((proxied) => this.#isolatedId !== null && proxied.isOf(this.#isolatedId));

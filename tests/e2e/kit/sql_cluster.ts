@@ -91,10 +91,13 @@ export class SqlCluster {
     return `http://127.0.0.1:${this.#apiPorts[node.id - 1]}`;
   }
 
+  flagsOf(node: TestNode): string[] {
+    return ["--store", "sql", "--api", new URL(this.urlOf(node)).host];
+  }
+
   /** Starts all stopped nodes, and waits until they listen. */
   async start(flags: readonly string[] = []): Promise<void> {
-    const start = (node: TestNode): Promise<void> =>
-      node.start(["--store", "sql", "--api", new URL(this.urlOf(node)).host, ...flags]);
+    const start = (node: TestNode): Promise<void> => node.start([...this.flagsOf(node), ...flags]);
     await Promise.all(this.base.nodes.filter((node) => !node.isRunning).map(start));
   }
 
