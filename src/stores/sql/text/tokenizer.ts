@@ -89,6 +89,11 @@ export interface StatementSpan {
 }
 
 const TRIGGER_HEAD = /^(explain (query plan )?)?create (temp(orary)? )?trigger $/i;
+/**
+ * The rest of a typical statement of a dump, up to its semicolon. It has no comment, no named
+ * parameter and no space at its end, so only its quotes matter.
+ */
+const PLAIN_REST = /[^;'"`[:@$#/-]*(?:(?:'[^']*'|"[^"]*"|-(?!-))[^;'"`[:@$#/-]*){0,500}(?<!\s);/y;
 
 /**
  * Returns the position of the next statement from the offset `from`. Returns null if only spaces,
@@ -101,6 +106,12 @@ export function findStatement(sql: string, from: number): StatementSpan | null {
   while (token === ";") token = tokens.next();
   if (token === "") return null;
   const { start } = tokens;
+  PLAIN_REST.lastIndex = tokens.end;
+  const mayBeTrigger = /^(create|explain)$/i.test(token);
+  if (!mayBeTrigger && PLAIN_REST.test(sql)) {
+    const next = PLAIN_REST.lastIndex;
+    return { start, end: next - 1, next, hasSemicolon: true };
+  }
   let [end, head, previous, isInTrigger] = [start, "", "", false];
   for (; token !== "" && (token !== ";" || isInTrigger); previous = token, token = tokens.next()) {
     if (head.length < 40) {
