@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { collectGarbage } from "../../../../base/runtime/shared/process/collect_garbage.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { interruptedFailure, LARGE_SCRIPT_FIXES } from "./sql_failure.ts";
@@ -14,6 +15,12 @@ import { isQuit, type ReadThrough, type Statement } from "./statement_reader.ts"
 const SCRIPT_MIB_MAX = 64;
 export const SCRIPT_BYTES_MAX: number = SCRIPT_MIB_MAX * 1024 * 1024;
 const INPUT_WAIT_MS = 60_000;
+/**
+ * A runtime lets garbage grow to several times the held bytes. It is therefore collected after this
+ * much text. Each statement adds to the length, because its objects are garbage too.
+ */
+const COLLECTED_LENGTH = 2 * 1024 * 1024;
+const STATEMENT_LENGTH = 100;
 
 /** Each item has the statements that one chunk of the input has completed. */
 export type ScriptParts = AsyncIterable<readonly Statement[]>;
@@ -62,11 +69,17 @@ export async function holdInput(
   return untilQuit(input(replay));
 }
 
+/** Also collects the garbage of the statements that it has passed on. */
 async function* untilQuit(parts: ScriptParts): ScriptParts {
+  let parsedLength = 0;
   for await (const statements of parts) {
     const quitAt = statements.findIndex(isQuit);
     if (quitAt >= 0) return yield statements.slice(0, quitAt);
     yield statements;
+    for (const { text } of statements) parsedLength += text.length + STATEMENT_LENGTH;
+    if (parsedLength < COLLECTED_LENGTH) continue;
+    parsedLength = 0;
+    collectGarbage();
   }
 }
 

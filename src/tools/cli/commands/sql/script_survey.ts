@@ -31,10 +31,12 @@ export class ScriptSurvey {
   add(statement: Statement): void {
     const { keyword, text, isAdded } = statement;
     if (!keyword.startsWith(".") || keyword === ".import") this.#statementCount += 1;
-    this.#writes ||= mayWrite(statement);
+    if (!this.#hasOwnWrite && mayWrite(statement)) {
+      this.#writes = true;
+      // The record of a migration precedes the pragmas of its file.
+      this.#hasOwnWrite = !isAdded;
+    }
     this.transactions.translate(statement);
-    // The record of a migration precedes the pragmas of its file.
-    this.#hasOwnWrite ||= !isAdded && mayWrite(statement);
     this.reliesOnKeys ||= this.#hasOwnWrite && this.transactions.areKeysOn;
     const pragma = pragmaSetBy(statement);
     if (pragma !== null) this.setPragmas.add(pragma.name);

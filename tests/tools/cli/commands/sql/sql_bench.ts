@@ -6,7 +6,10 @@ import { join } from "node:path";
 import { it } from "node:test";
 import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
-import { loadSqlite } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
+import {
+  loadSqlite,
+  type NativeDatabase,
+} from "../../../../../src/base/runtime/shared/node_sqlite.ts";
 import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { decodeNotRun, decodeQuestion } from "../../../../../src/stores/sql/protocol/stamp.ts";
@@ -18,9 +21,10 @@ import type { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine, type World } from "../../run_line.ts";
 
-export const sqlite = loadSqlite();
-export const open = (path: string) => new sqlite!.DatabaseSync(path, {});
-export const newHost = () => Object.assign(new FakeHost(), { files: new SystemUserFiles() });
+const sqlite = loadSqlite();
+export const open = (path: string): NativeDatabase => new sqlite!.DatabaseSync(path, {});
+export const newHost = (): FakeHost =>
+  Object.assign(new FakeHost(), { files: new SystemUserFiles() });
 
 export class Bench {
   readonly folder = fs.mkdtempSync(join(tmpdir(), "raft-sql-"));
@@ -34,7 +38,11 @@ export class Bench {
   readonly calls = new CallObserver();
 
   /** The reply to a call that contains `lostWord` is lost. */
-  async run(words: string[], host = newHost(), world: Pick<World, "signal" | "runtime"> = {}) {
+  async run(
+    words: string[],
+    host: FakeHost = newHost(),
+    world: Pick<World, "signal" | "runtime"> = {},
+  ): ReturnType<typeof runLine> {
     const cluster = await connectCluster({
       runtime: await detectRuntime(),
       endpoints: [this.address],
@@ -83,7 +91,7 @@ export class Bench {
   }
 
   /** Pastes each input after a prompt has appeared. Returns the prompts and the output. */
-  async type(...inputs: string[]) {
+  async type(...inputs: string[]): Promise<{ prompts: string[]; output: string }> {
     const host = newHost();
     const prompts: string[] = [];
     host.standardInput.isTerminal = true;

@@ -76,7 +76,7 @@ describe("raft sql migrate", () => {
     const files = { ...START, "2.sql": DOUBLE, "3.sql": DOUBLE };
     const results = await Promise.all([1, 2, 3].map(() => migrate(files)));
     const applied = results.flatMap((result) => (result as { applied: string[] }).applied);
-    assert.deepEqual(applied.sort(), ["1_start", "2", "3"]);
+    assert.deepEqual([applied.length, new Set(applied)], [3, new Set(["1_start", "2", "3"])]);
     assert.equal(await bench.sql("SELECT a FROM n"), "20\n");
   });
 
