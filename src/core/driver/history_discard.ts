@@ -28,8 +28,8 @@ export class HistoryDiscard {
   readonly #options: HistoryDiscardOptions;
   readonly #driver: Inbox & DriverView;
   #timer: TimerHandle | null = null;
-  /** The number of proposed commands that have no outcome yet. */
-  #pendingCount = 0;
+  /** True while a proposed command has no outcome. */
+  #isPending = false;
   /** The last term in which this node has found no incomplete discard of an earlier leader. */
   #checkedTerm = 0;
   #isStopped = false;
@@ -59,7 +59,7 @@ export class HistoryDiscard {
       this.#timer = null;
       const command = history!.repairCommand();
       if (command === null || !this.#canPropose || !this.#isLogApplied) return;
-      this.#propose([command], () => {
+      this.#propose(command, () => {
         const fields = { event: "history_limit_restored" };
         logger.warn("Restored the history's limit, which an earlier leader had lowered", fields);
       });
@@ -67,7 +67,7 @@ export class HistoryDiscard {
   }
 
   get isUnderWay(): boolean {
-    return this.#timer !== null || this.#pendingCount > 0;
+    return this.#timer !== null || this.#isPending;
   }
 
   stop(): void {
@@ -77,7 +77,7 @@ export class HistoryDiscard {
 
   get #canPropose(): boolean {
     const { isLeader, isOutOfSpace } = this.#options.consensus;
-    return isLeader && !isOutOfSpace && !this.#isStopped && this.#pendingCount === 0;
+    return isLeader && !isOutOfSpace && !this.#isStopped && !this.#isPending;
   }
 
   get #isLogApplied(): boolean {
@@ -93,7 +93,7 @@ export class HistoryDiscard {
     const { gate, logger } = this.#options;
     const history = gate.store.history!;
     const bytesBefore = history.bytes();
-    this.#propose(history.discardCommands(gate.format, this.#isLogApplied), () => {
+    this.#propose(history.discardCommand(), () => {
       const bytes = bytesBefore - history.bytes();
       if (bytes <= 0) return;
       const fields = { event: "history_discarded", bytes };
@@ -101,23 +101,21 @@ export class HistoryDiscard {
     });
   }
 
-  #propose(commands: readonly Uint8Array[], onApplied: () => void): void {
+  #propose(command: Uint8Array, onApplied: () => void): void {
     const sink: ProposalSink = {
       isInternal: true,
       proposalApplied: () => {
-        this.#pendingCount -= 1;
-        if (this.#pendingCount === 0) onApplied();
+        this.#isPending = false;
+        onApplied();
       },
-      proposalFailed: () => void (this.#pendingCount -= 1),
+      proposalFailed: () => void (this.#isPending = false),
     };
-    const { logTimeMs } = this.#driver;
-    const ids = new RequestIds(this.#options.random);
-    const proposals = commands
-      .map((command) => ({ commandId: ids.next(logTimeMs), command, sink, correlationId: 0 }));
-    const count = this.#pendingCount = proposals.length;
-    // The queue could separate the commands, or put a client's command before them.
+    const commandId = new RequestIds(this.#options.random).next(this.#driver.logTimeMs);
+    const proposals = [{ commandId, command, sink, correlationId: 0 }];
+    this.#isPending = true;
+    // The queue could put a client's command before this one.
     const source: ProposalBatch = { proposals, firstIndex: 0 };
     const bytes = proposalsBytes(proposals);
-    this.#driver.push({ type: "propose", kind: EntryKind.command, count, bytes, source });
+    this.#driver.push({ type: "propose", kind: EntryKind.command, count: 1, bytes, source });
   }
 }

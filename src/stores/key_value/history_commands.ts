@@ -1,17 +1,15 @@
 /**
- * Chooses the commands with which a leader discards the history (core/driver/history_discard.ts).
+ * The commands with which a leader discards the history (core/driver/history_discard.ts).
  *
- * In format 13, only a lower size limit removes the latest revision, so a discard takes two commands:
- * one sets a _temporary limit_, and one restores the limit. A new leader may have received only the
- * first. The temporary limit therefore encodes the limit that it has replaced, in whole MiB.
+ * A stored log of format 13 can end within a discard, which took two commands there: one set a
+ * _temporary limit_, and one restored the limit. The temporary limit encodes the limit that it has
+ * replaced, in whole MiB.
  *
  * @module
  */
 import { HISTORY_BYTES_MAX } from "../../base/limits.ts";
-import type { Format } from "../../base/types.ts";
 import { encodeKvCommand } from "../../core/wire/messages/kv_codec.ts";
-import { formatOfKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
-import type { HistoryBounds, KeyValueHistory } from "./key_value_history.ts";
+import type { KeyValueHistory } from "./key_value_history.ts";
 
 const MIB = 1024 * 1024;
 
@@ -21,27 +19,15 @@ const MIB = 1024 * 1024;
  */
 const TEMPORARY_BYTES_BASE = 600_064;
 
-/** Implements `StoreHistory.discardCommands`. */
-export function discardCommands(
-  { bounds, lastRevision }: KeyValueHistory,
-  format: Format,
-  isLogApplied: boolean,
-): Uint8Array[] {
-  const discard = encodeKvCommand({ type: "discardHistory" });
-  if (format >= formatOfKvCommand(discard)) return [discard];
-  // An unapplied entry may change the limits, so they cannot be restored now.
-  if (!isLogApplied) return [encodeKvCommand({ type: "compact", revision: lastRevision })];
-  const temporaryBytes = TEMPORARY_BYTES_BASE + 2 * Math.ceil(bounds.bytesMax / MIB) + 1;
-  return [keepCommand({ ...bounds, bytesMax: temporaryBytes }), keepCommand(bounds)];
+/** Implements `StoreHistory.discardCommand`. */
+export function discardCommand(): Uint8Array {
+  return encodeKvCommand({ type: "discardHistory" });
 }
 
 /** Implements `StoreHistory.repairCommand`. */
 export function repairCommand({ bounds }: KeyValueHistory): Uint8Array | null {
   const mib = (bounds.bytesMax - TEMPORARY_BYTES_BASE - 1) / 2;
   const isTemporary = Number.isInteger(mib) && mib >= 0 && mib * MIB <= HISTORY_BYTES_MAX;
-  return isTemporary ? keepCommand({ ...bounds, bytesMax: mib * MIB }) : null;
-}
-
-function keepCommand(bounds: HistoryBounds): Uint8Array {
-  return encodeKvCommand({ type: "keepHistory", ...bounds });
+  if (!isTemporary) return null;
+  return encodeKvCommand({ type: "keepHistory", ...bounds, bytesMax: mib * MIB });
 }

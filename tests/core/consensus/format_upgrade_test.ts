@@ -51,3 +51,31 @@ describe("a leader below the floor", () => {
     assert.equal(core.configuration.format, FORMAT_MIN);
   });
 });
+
+describe("a typed leader below the floor", () => {
+  function typedLeader() {
+    const configuration = { ...configurationOf([1, 2, 3]), format: FORMAT_MIN };
+    const formats = { formatMax: FORMAT_MAX, formatFloor: FORMAT_FLOOR };
+    const node = loneNode({ configuration, ...formats, awaitsEqualStates: true });
+    lead(node);
+    acknowledgeAll(node, [2, 3]);
+    return node;
+  }
+
+  it("serves in format 13, and upgrades as soon as the states are equal", () => {
+    const node = typedLeader();
+    node.run(proposalInput(["a"]));
+    assert.deepEqual([node.core.configuration.format, node.core.lastIndex], [13, 2]);
+    node.run({ type: "statesCompared", areEqual: true });
+    assert.deepEqual([node.core.configuration.format, node.core.lastIndex], [FORMAT_FLOOR, 3]);
+  });
+
+  it("accepts commands while a membership change delays the upgrade", () => {
+    const node = typedLeader();
+    const changes = [memberChange({ action: "demote", id: 3 })];
+    node.run({ type: "changeMembership", changes, force: true, source: {} });
+    node.run({ type: "statesCompared", areEqual: true });
+    node.run(proposalInput(["a"]));
+    assert.deepEqual([node.core.configuration.format, node.core.lastIndex], [13, 3]);
+  });
+});

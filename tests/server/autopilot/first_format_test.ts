@@ -1,7 +1,7 @@
 /** The format in which the initial members bootstrap a cluster that uses discovery. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FORMAT_FLOOR, FORMAT_MAX } from "../../../src/base/types.ts";
+import { FORMAT_MAX } from "../../../src/base/types.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { commandWith, FleetWorld } from "./fleet_world.ts";
 import { until } from "../../kit/waiting.ts";
@@ -9,9 +9,10 @@ import { until } from "../../kit/waiting.ts";
 const hasIdentity = ({ identity }: FleetMachine): boolean => identity !== null;
 
 /** Starts three machines, and stops the simulation when the first one has written its identity. */
-async function beginBootstrap(optionsOfFirst = {}): Promise<FleetWorld> {
-  const world = new FleetWorld();
-  const command = commandWith();
+async function beginBootstrap(optionsOfFirst = {}, optionsOfAll = {}): Promise<FleetWorld> {
+  const plain = commandWith();
+  const command = { ...plain, node: { ...plain.node, ...optionsOfAll } };
+  const world = new FleetWorld(command);
   const first = world.add({
     command: { ...command, node: { ...command.node, ...optionsOfFirst } },
   });
@@ -30,12 +31,13 @@ describe("the initial data format of a cluster that uses discovery", () => {
     await world.healthy();
   });
 
-  for (const options of [{ holdFormat: true }, { formatMax: FORMAT_FLOOR }]) {
+  const floor = FORMAT_MAX - 1;
+  for (const options of [{ holdFormat: true }, { formatMax: floor }]) {
     it(`becomes the floor on all initial members if one has ${JSON.stringify(options)}`, async () => {
-      const world = await beginBootstrap(options);
+      const world = await beginBootstrap(options, { formatFloor: floor });
       await world.healthy();
       const formats = world.machines.map(({ node }) => node!.status().format);
-      assert.deepEqual(formats, [FORMAT_FLOOR, FORMAT_FLOOR, FORMAT_FLOOR]);
+      assert.deepEqual(formats, [floor, floor, floor]);
     });
   }
 

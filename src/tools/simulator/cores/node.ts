@@ -110,6 +110,8 @@ export interface CoreNodeOptions {
   readonly formatMax?: Format;
   /** Default: the first format. */
   readonly formatFloor?: Format;
+  /** True for a typed state machine, whose upgrade to format 14 needs equal states. */
+  readonly awaitsEqualStates?: boolean;
 }
 
 /** The last kind of effect that a node performs before it crashes. */
@@ -158,7 +160,9 @@ export class CoreNode {
   #core: Consensus | null;
   #unsyncedRecords: UnsyncedRecord[] = [];
   readonly #timing: { readonly promiseMs: number; readonly heartbeatsPerAnswer: number };
-  readonly #formats: { readonly formatMax: Format; readonly formatFloor: Format };
+  readonly #formats: Required<
+    Pick<CoreNodeOptions, "formatMax" | "formatFloor" | "awaitsEqualStates">
+  >;
   #mayHavePromisedLease = false;
   #timerArmCount = 0;
   #steppedWhilePerforming = false;
@@ -176,7 +180,11 @@ export class CoreNode {
     const { promiseMs = 0, heartbeatsPerAnswer = 1 } = options;
     this.#timing = { promiseMs, heartbeatsPerAnswer };
     const { formatMax = options.configuration.format, formatFloor = FORMAT_MIN } = options;
-    this.#formats = { formatMax, formatFloor };
+    this.#formats = {
+      formatMax,
+      formatFloor,
+      awaitsEqualStates: options.awaitsEqualStates ?? false,
+    };
     this.#core = this.#startCore();
     this.flushEffects();
   }

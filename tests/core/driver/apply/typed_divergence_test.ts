@@ -9,6 +9,7 @@ import { IDS, RECORD, TypedWorld } from "./typed_world.ts";
 const randomText = () => randomFillSync(new Uint8Array(8)).join();
 
 async function formWithoutHashEntries(world: TypedWorld): Promise<void> {
+  world.formatFloor = 13;
   await world.form(3, `${TYPED} --hold-format`);
   // The cluster began in a format without a write hash, which has a longer interval.
   await world.pass(STATE_HASH_INTERVAL_MS);

@@ -202,6 +202,7 @@ describe("the upgrade of a typed cluster to format 14", () => {
   async function afterHold(secondCode: typeof EDITED): Promise<TypedWorld> {
     const world = new TypedWorld();
     world.definitions.set(2, secondCode);
+    world.formatFloor = 13;
     await world.form(2, `${TYPED} --hold-format`);
     await world.command("store");
     for (const id of [1, 2]) world.up(id, `--id ${id} ${TYPED}`);

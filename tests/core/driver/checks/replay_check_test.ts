@@ -15,8 +15,13 @@ const EDITED = typedMachine(() => 2);
 /** The record of the write hash exists only below format 14. */
 const TYPED = `${ANY_FORMAT} --hold-format`;
 
+/** Lowers the floor, so that the hold keeps a cluster with equal states in format 13. */
+class HeldWorld extends TypedWorld {
+  override formatFloor: number | undefined = 13;
+}
+
 async function storedOnce(count = 3, flags = ""): Promise<TypedWorld> {
-  const world = new TypedWorld();
+  const world = new HeldWorld();
   await world.form(count, `${TYPED} ${flags}`);
   await world.command("store");
   return world;
@@ -80,7 +85,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
   });
 
   it("is detected in the replay that follows a pause of a running process", async () => {
-    const world = new TypedWorld();
+    const world = new HeldWorld();
     let value = 1;
     world.definitions.set(1, typedMachine(() => value));
     await world.form(1, TYPED);
@@ -98,7 +103,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
   });
 
   it("takes no snapshot of the wrong state", async () => {
-    const world = new TypedWorld();
+    const world = new HeldWorld();
     await world.form(1, TYPED);
     world.up(2, `--id 2 ${TYPED} ${JOIN} --learner`);
     await world.pass(DETECTION_MS);
@@ -234,7 +239,7 @@ describe("the record of the write hash checks nothing", () => {
   });
 
   it("after an alarm without a majority", async () => {
-    const world = new TypedWorld();
+    const world = new HeldWorld();
     for (const id of IDS) world.definitions.set(id, typedMachine(() => id));
     await world.form(3, TYPED);
     await world.pass(STATE_HASH_INTERVAL_MS);
@@ -253,7 +258,7 @@ describe("the record of the write hash checks nothing", () => {
 
 describe("a diverged node of a typed state machine", () => {
   async function withDivergedNode(flags = ""): Promise<TypedWorld> {
-    const world = new TypedWorld();
+    const world = new HeldWorld();
     world.definitions.set(3, EDITED);
     await world.form(3, `${TYPED} ${flags}`);
     // The cluster began in a format without a write hash, which has a longer interval.

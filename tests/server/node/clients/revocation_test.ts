@@ -149,7 +149,7 @@ describe("the cluster's revocation list", () => {
   });
 
   it("is refused while a member holds the cluster in an older format", async () => {
-    const world = await TlsWorld.open((id) => id === 1 ? { formatMax: 13 } : {});
+    const world = await TlsWorld.open((id) => ({ formatFloor: 13, holdFormat: id === 1 }));
     await assert.rejects(send(world, { add: [entryOf("eve")] }), { code: "refused" });
     assert.deepEqual(await accepting(world, "eve"), [1, 2, WITNESS]);
   });
