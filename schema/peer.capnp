@@ -79,7 +79,7 @@ struct PeerMessage {
     wallClock @17 :WallClock;
     # Since protocol version 12.
     leaderRecord @18 :LeaderRecord;
-    # Sent only in a cluster with format 12 or later.
+    # Reserved. Only protocol version 12 had this message, and a node rejects it.
   }
 }
 
@@ -621,8 +621,7 @@ struct Stuck {
 }
 
 struct LeaderRecord {
-  # The write hashes that the sender had while it was the leader. Release 0.11.0 sends this message,
-  # and later releases ignore it.
+  # Reserved: see PeerMessage.leaderRecord.
 
   origin @0 :UInt32;
   # See StateHash.origin.

@@ -14,7 +14,7 @@ import { Command, Query, Result } from "./generated/kv.ts";
 import { Refusal, Role } from "./generated/peer.ts";
 import { Connection, fromFlatBytes, RetryableError, toFlatBytes } from "./connection.ts";
 
-const PROTOCOL_VERSION = 12;
+const PROTOCOL_VERSION = 13;
 const RETRY_DELAY_MS = 100;
 const RETRYABLE_REFUSALS = [Refusal.NOT_READY, Refusal.TOO_MANY_CONNECTIONS];
 const RETRYABLE_CODES = [

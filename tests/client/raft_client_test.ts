@@ -276,7 +276,7 @@ describe("RaftClient.propose if the command is not applied", () => {
 
   it("refuses a node of an unsupported release with a reason code, and sends it no command", async () => {
     const { cluster, client } = await ScriptedCluster.withClient({}, 1);
-    cluster.node(1).helloReply = { protocol: 12, formatMax: 12 };
+    cluster.node(1).helloReply = { protocol: 12, formatMax: 13 };
     const error = await cluster.rejectionOf(client.propose(COMMAND), DeniedError);
     assert.deepEqual([error.reasonCode, error.applied], ["release_unsupported", "no"]);
     assert.deepEqual(cluster.received("propose"), []);

@@ -48,7 +48,6 @@ const KINDS: Readonly<Record<PeerPayload["type"], ShownMessageKind>> = {
   stuck: "other",
   rulesNotice: "other",
   wallClock: "other",
-  leaderRecord: "other",
 };
 
 /** The activity that an uninitialized node reports. */

@@ -11,19 +11,19 @@ function codeOf(fields: Partial<HelloReply>) {
 }
 
 describe("the handshake reply", () => {
-  it("of release 0.3.0, which has no common protocol, gets a reason code", () => {
-    assert.deepEqual(codeOf({ formatMax: 8 }), ["noCommonVersion", "release_unsupported"]);
+  it("of release 0.11.0, which has no common protocol, gets a reason code", () => {
+    assert.deepEqual(codeOf({ formatMax: 13 }), ["noCommonVersion", "release_unsupported"]);
   });
 
-  it("of release 0.6.0, which accepts the connection, becomes a refusal", () => {
+  it("that accepts the connection with protocol 12 becomes a refusal", () => {
     assert.deepEqual(
-      codeOf({ refusal: "none", protocol: 12, formatMax: 12 }),
+      codeOf({ refusal: "none", protocol: 12, formatMax: 13 }),
       ["noCommonVersion", "release_unsupported"],
     );
   });
 
   it("of the previous release is accepted", () => {
-    const accepted = { refusal: "none", protocol: 12, formatMax: FORMAT_FLOOR } as const;
+    const accepted = { refusal: "none", protocol: 13, formatMax: FORMAT_FLOOR } as const;
     assert.deepEqual(codeOf(accepted), ["none", undefined]);
   });
 

@@ -97,7 +97,6 @@ const peerMessage: fc.Arbitrary<PeerPayload | Keepalive> = fc.oneof(
     deviatesSince: integer,
     origin: fc.integer({ min: 1, max: 0xffffffff }),
   }),
-  tagged("leaderRecord", { term: integer }),
   tagged("wallClock", { term: integer, wallMs: integer, isResponse: fc.boolean() }),
   tagged("installSnapshotResponse", {
     term: integer,

@@ -156,6 +156,8 @@ const snapshotId = checked(id, (value) => {
 });
 
 const MESSAGE_TAG = unionTagField(layouts.peerPeerMessageLayout);
+/** The schema reserves this message, which only protocol version 12 had. */
+const RESERVED = unionMember(layouts.peerPeerMessageLayout, "leaderRecord", struct({}));
 const KEEPALIVE = unionMember(
   layouts.peerPeerMessageLayout,
   "signOfLife",
@@ -202,8 +204,6 @@ const DRIVER_MESSAGES = {
     /** If the write hash differs at `index`: the expected hash, plus 1. */
     recordedHash: trailing(integer),
   }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
-  /** Release 0.11.0 sends this message. The receiver ignores it. */
-  leaderRecord: struct({}),
   /** The leader reports to the witness whether the cluster has access rules. */
   rulesNotice: struct({ hasRules: bool }),
   /** The sender's wall clock. The receiver responds with its own, unless this is a response. */
@@ -314,7 +314,9 @@ export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keep
 
 function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
-  if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) return keepaliveFromWire(KEEPALIVE.read(root));
+  const tag = MESSAGE_TAG.read(root);
+  if (tag === KEEPALIVE.tag) return keepaliveFromWire(KEEPALIVE.read(root));
+  if (tag === RESERVED.tag) throw new ProtocolError(`The message type ${tag} is reserved`);
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkAppendEntries(message);
   if (message.type === "installSnapshotRequest") checkSnapshotChunk(message);

@@ -217,7 +217,6 @@ export class PeerService implements PortService, TransportHandler {
     if (frame.type === "stateHash" || frame.type === "stuck") {
       return driver?.checks.receive(from, frame);
     }
-    if (frame.type === "leaderRecord") return;
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);
     const message = verifiedMessage(frame);

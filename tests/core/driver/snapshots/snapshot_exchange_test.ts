@@ -175,8 +175,7 @@ function transportOf(sent: (message: Message) => void): Transport {
     send: (_, message) => {
       if (
         message.type !== "stateHash" && message.type !== "stuck" &&
-        message.type !== "rulesNotice" && message.type !== "wallClock" &&
-        message.type !== "leaderRecord"
+        message.type !== "rulesNotice" && message.type !== "wallClock"
       ) sent(message);
     },
     flush: () => {},

@@ -56,6 +56,8 @@ const client = plainHello;
 const accepted: readonly (readonly [string, Hello])[] = [
   ["a member with its registered data directory", peer],
   ["a member that connects for the first time", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
+  ["a peer of the previous release", { ...peer, protocolMin: 12, protocolMax: 13 }],
+  ["a client of protocol version 12", { ...client, protocolMin: 12, protocolMax: 12 }],
   ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 14 }],
   ["a client that declares no format", { ...client, formatMax: 1 }],
   ["a peer that specifies no target node", { ...peer, targetNodeId: 0 }],
@@ -74,7 +76,7 @@ const refused: readonly {
     name: "a peer that supports only newer protocol versions",
     hello: { ...peer, protocolMin: 14, protocolMax: 15 },
     refusal: "noCommonVersion",
-    reason: /Node 1 supports protocol versions 12 to 13, but the connecting side supports 14 to 15/,
+    reason: /Node 1 supports protocol versions up to 13, but the connecting side supports 14 to 15/,
   },
   {
     name: "a peer that is not a member",
@@ -163,7 +165,8 @@ describe("checkHello", () => {
 
   it("gives a peer or client of an unsupported release a reason code", () => {
     const hellos = [
-      { ...peer, formatMax: 12 },
+      { ...peer, protocolMin: 12, protocolMax: 12 },
+      { ...client, protocolMin: 11, protocolMax: 11 },
       { ...peer, protocolMin: 1, protocolMax: 10, formatMax: 8 },
       { ...client, protocolMin: 1, protocolMax: 10, formatMax: 8 },
     ];
@@ -239,7 +242,7 @@ describe("checkHello", () => {
 
 describe("commonProtocol", () => {
   it("is the newest version that both sides support", () => {
-    assert.equal(commonProtocol(peer), 12);
+    assert.equal(commonProtocol({ ...client, protocolMin: 12, protocolMax: 12 }), 12);
     assert.equal(commonProtocol({ ...peer, protocolMax: 14 }), 13);
   });
 });
