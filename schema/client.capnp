@@ -448,7 +448,7 @@ struct RevocationStatus {
   # Equal on two nodes if their lists have the same ids.
 
   followsCluster @2 :Bool;
-  # True if the node's release enforces the cluster's list too, and not only the node's own file.
+  # Always true: the node enforces the cluster's list too, and not only its own file.
   exceedsList @3 :Bool;
   # True if the node's own file does not fit in the cluster's list, so each node needs a copy.
 }

@@ -44,7 +44,6 @@ const CRITICAL: readonly FindingCode[] = [
 const INFO: readonly FindingCode[] = [
   "drained",
   "uninitialized_node",
-  "revocation_local",
   "other_cluster",
   "other_cluster_suspected",
   ...INFO_NOTE_CODES,

@@ -157,7 +157,7 @@ async function sendAttempts(
     const code = decodeFailure(reply)?.code;
     // The earlier attempt has used up the baton, but has committed nothing.
     if (code === "BATON_INVALID" && questionCount > 0) return encodeFailure(STREAM_LOST);
-    if (code === "OUTCOME_UNKNOWN" && attempt.mayAsk && mayCommit(call)) {
+    if (code === "OUTCOME_UNKNOWN" && mayCommit(call)) {
       questionCount += 1;
       // The question ignores `signal`, because the CLI still reports the outcome after Ctrl-C.
       reply = await attempt.askOutcome((question) => sender.call(question));

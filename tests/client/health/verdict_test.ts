@@ -308,17 +308,17 @@ it("compares SQLite extensions without their order or suffix", () => {
   assert.deepEqual(lacking(["a.so"], [], ["a.so"]), ["sql_extensions_differ 2"]);
 });
 
-it("names the nodes that enforce only their own revocation file, and warns if the files differ", () => {
-  const codes = (format: number, ...lists: (readonly [digest: string, isNew: boolean])[]) => {
-    const fields = Object.fromEntries(lists.map(([digest, followsCluster], at) => [
+it("warns if the revocation files differ before the cluster has a list", () => {
+  const codes = (format: number, ...digests: string[]) => {
+    const fields = Object.fromEntries(digests.map((digest, at) => [
       at + 1,
-      { format, revocations: { count: 1, digest, followsCluster } },
+      { format, revocations: { count: 1, digest } },
     ]));
     return verdictOf(survey({ fields })).findings.map(({ code, nodes }) => `${code} ${nodes}`);
   };
-  assert.deepEqual(codes(13, ["a", true], ["a", false], ["a", false]), ["revocation_local 2,3"]);
-  assert.deepEqual(codes(13, ["a", true], ["b", true], ["a", true]), ["revocations_differ 1,2,3"]);
-  assert.deepEqual(codes(14, ["a", true], ["b", true], ["a", true]), []);
+  assert.deepEqual(codes(13, "a", "a", "a"), []);
+  assert.deepEqual(codes(13, "a", "b", "a"), ["revocations_differ 1,2,3"]);
+  assert.deepEqual(codes(14, "a", "b", "a"), []);
 });
 
 it("compares the revocation files if one does not fit in the cluster's list", () => {

@@ -32,7 +32,6 @@ export const DERIVED_CODES = [
   "state_machine_mismatch",
   "sql_extensions_differ",
   "leader_not_archiving",
-  "revocation_local",
   "revocations_differ",
   "state_divergence",
   "stuck",

@@ -32,5 +32,5 @@ it("health_advice_test.ts has a scenario for every finding code and every action
   const untested = [...DERIVED_CODES, ...NOTE_CODES, ...ACTION_CODES]
     .filter((code) => !tested.includes(code));
   // `other_cluster_fix` never becomes a finding. The other two need a node of another release.
-  assert.deepEqual(untested, ["revocation_local", "other_cluster_fix", "other"]);
+  assert.deepEqual(untested, ["other_cluster_fix", "other"]);
 });
