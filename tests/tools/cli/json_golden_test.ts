@@ -35,8 +35,8 @@ const encoder = new TextEncoder();
 /** These commands need real processes. commands/sql pins the JSON of the SQL commands. */
 const UNCOVERED = [
   "sql clear-alarm",
-  "tls revoked",
   "sql migrate",
+  "tls revoked",
   "sql import",
   "sql export",
   "sql kill",
