@@ -285,10 +285,13 @@ export function byteCount(metadata: IntegerMetadata): Setting<number> {
 /** Declares a setting that is one of `choices`. */
 export function choice<const T extends string>(
   choices: readonly T[],
-  metadata: SettingMetadata,
+  { unlisted = [], ...metadata }: SettingMetadata & {
+    /** Values that still work, but that the help and the manual no longer show. */
+    readonly unlisted?: readonly T[];
+  },
 ): Setting<T> {
   const parse = (value: string): T => {
-    const found = choices.find((candidate) => candidate === value);
+    const found = [...choices, ...unlisted].find((candidate) => candidate === value);
     if (found !== undefined) return found;
     const near = nearestMatch(value, choices);
     throw new UsageError(`Cannot use "${value}" here: expected one of ${choices.join(", ")}`, {

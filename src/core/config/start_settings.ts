@@ -374,9 +374,10 @@ const configurableSettings = configurable({
     summary: "With --store sql: run reads on this node while it is a follower; off forwards them",
     defaultNote: "on",
   })),
-  sqlQuotedStrings: optional(choice(["allow", "guard", "refuse"], {
+  sqlQuotedStrings: optional(choice(["allow", "refuse"], {
     summary: "With --store sql: whether a word in double quotes is text if no column has that " +
-      "name. guard refuses it only where an ORM puts a column. Use the same value on every node",
+      "name. Use the same value on every node",
+    unlisted: ["guard"],
     defaultNote: "refuse",
   })),
   sqlExtensions: optional(nameList({

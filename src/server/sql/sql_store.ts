@@ -41,7 +41,7 @@ export function sqlStore(
     readonly extensions?: readonly string[] | undefined;
     /**
      * Whether a word in double quotes is text if no column has that name. The default is `refuse`.
-     * `guard` refuses it only where an ORM puts a column. Use the same value on every node.
+     * Use the same value on every node. The value `guard` is deprecated.
      */
     readonly quotedStrings?: "allow" | "guard" | "refuse" | undefined;
   } = {},
