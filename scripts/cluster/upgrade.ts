@@ -2,8 +2,10 @@
  * Release check: performs a rolling upgrade from the previous release, rolls back, and upgrades
  * again, while the old and the new client both write.
  *
- * Usage: bun scripts/cluster/upgrade.ts --older BINARY [--past restored|recovered] [--pause DURATION]
+ * Usage: bun scripts/cluster/upgrade.ts --older BINARY [--held] [--past restored|recovered]
+ *          [--pause DURATION]
  *
+ *   --held     starts from a cluster that the older binary holds in an earlier format
  *   --past     starts from a cluster that the older binary has restored from a backup, or has
  *              recovered from one node
  *   --pause    makes each writer wait between writes, for a slow machine
@@ -39,6 +41,7 @@ import { readDuration, readOptions, refuse } from "../command_line.ts";
 
 const options = readOptions(import.meta.url, {
   "older": { type: "string" },
+  "held": { type: "boolean" },
   "past": { type: "string" },
   "pause": { type: "string", default: "0ms" },
 });
@@ -258,10 +261,14 @@ try {
   const etcd = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
   const etcdFlags = ({ id }: TestNode) => ["--etcd", etcd[id - 1]!];
   for (const node of cluster.nodes) node.command = older;
-  await Promise.all(cluster.nodes.map((node) => node.start(etcdFlags(node))));
+  const firstFlags: FlagsOf = (
+    node,
+  ) => [...etcdFlags(node), ...options.held ? ["--hold-format"] : []];
+  await Promise.all(cluster.nodes.map((node) => node.start(firstFlags(node))));
   await cluster.leader();
-  if (past !== undefined) await rebuildCluster(etcdFlags);
+  if (past !== undefined) await rebuildCluster(firstFlags);
   const programs = await OpenPrograms.open(etcd);
+  console.log(`the older release runs in format ${(await cluster.status()).format}`);
   const stopLoad = startOlderLoad();
   const { store } = await cluster.client();
   const writer = new KeyWriter(store, { prefix: "newer/", count: WRITES, pauseMs });
@@ -275,6 +282,10 @@ try {
   await roll(programs, raftCommand, etcdFlags);
   await formatIs(FORMAT_MAX);
   if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
+  else {
+    console.log("rolling back, because the format has not changed");
+    await roll(programs, older, etcdFlags);
+  }
   await programs.use();
   await programs.close();
   await Promise.all([writer.stop(), stopLoad(), stopIncrements()]);

@@ -2,7 +2,9 @@
  * Release check: upgrades a typed cluster node by node from an older binary, rolls back, and upgrades
  * again, while clients schedule timers and request effects.
  *
- * Usage: bun scripts/cluster/upgrade_typed.ts --older BINARY
+ * Usage: bun scripts/cluster/upgrade_typed.ts --older BINARY [--held]
+ *
+ *   --held   starts from a cluster that the older binary holds in an earlier format
  *
  * Exits with code 0 if no command failed, each timer fired once, in order and not early, each effect
  * ran with its own id and had one outcome, and all nodes have the same state after a final restart.
@@ -20,7 +22,10 @@ import { assertExit, documentOf, raftCommand, runRaft } from "../../tests/e2e/ki
 import { TestCluster } from "../../tests/e2e/kit/test_cluster.ts";
 import { readOptions } from "../command_line.ts";
 
-const { older: binary } = readOptions(import.meta.url, { "older": { type: "string" } });
+const { older: binary, held } = readOptions(import.meta.url, {
+  "older": { type: "string" },
+  "held": { type: "boolean" },
+});
 assert(binary !== undefined, "--older is missing: the path of an older raft");
 const older = [resolve(binary)];
 
@@ -42,26 +47,40 @@ const withAttempts = (command: readonly string[]): string[] => {
   return ["env", `ATTEMPTS_PATH=${attemptsPath}`, ...command];
 };
 
+/** The number of jobs that the clients have started. */
+let count = 0;
+let isStopping = false;
+
+/** Sends a command and a query with the older binary. */
+async function useOlderClient(): Promise<void> {
+  const start = { name: `job ${count += 1}`, afterMs: 0 };
+  const flags = ["--endpoints", cluster.endpoints.join(","), "--timeout", "60s"];
+  for (const args of [["propose", JSON.stringify({ start })], ["query", '{"isIdle":null}']]) {
+    assertExit(await runRaft([...args, ...flags], { command: older }), 0);
+  }
+}
+
 async function roll(command: readonly string[], format: number, ...flags: string[]): Promise<void> {
   for (const node of cluster.nodes) {
     await node.stop();
     node.command = withAttempts(command);
     await node.start([...FLAGS, ...flags]);
     assertExit(await cluster.run(["wait", "healthy", "-t", "60s"]), 0);
+    await useOlderClient();
   }
   const look = async () => (await cluster.status()).format === format || null;
   await eventually({ what: `the data to have format ${format}`, look });
   console.log(`restarted all nodes with ${[command.at(-1), ...flags].join(" ")}: format ${format}`);
 }
 
-let isStopping = false;
 try {
   const { format } = documentOf(await runRaft(["version", "-o", "json"], { command: older }));
   for (const node of cluster.nodes) node.command = withAttempts(older);
-  await Promise.all(cluster.nodes.map((node) => node.start(FLAGS)));
+  await Promise.all(
+    cluster.nodes.map((node) => node.start(held ? [...FLAGS, "--hold-format"] : FLAGS)),
+  );
   assertExit(await cluster.run(["wait", "healthy", "--voters", "3", "-t", "60s"]), 0);
   const client = machine.client((await cluster.client()).raft);
-  let count = 0;
   const load = Promise.all(Array.from({ length: WRITERS }, async () => {
     for (; !isStopping; await elapse(PAUSE_MS)) {
       const [name, afterMs] = [`job ${count += 1}`, count * 7_919 % DELAY_MS_MAX];
@@ -71,9 +90,11 @@ try {
   // Prevent an unhandled rejection. The promise is awaited below.
   load.catch(() => {});
   await eventually({ what: "pending timers", look: () => count >= 100 || null });
+  console.log(`the older release runs in format ${(await cluster.status()).format}`);
   await roll(raftCommand, format, "--hold-format");
   await roll(older, format);
   await roll(raftCommand, FORMAT_MAX);
+  if (format === FORMAT_MAX) await roll(older, format);
   await roll(raftCommand, FORMAT_MAX);
   isStopping = true;
   await load;
