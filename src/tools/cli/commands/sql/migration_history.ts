@@ -67,7 +67,12 @@ export function pendingOf(files: readonly Migration[], history: History): Migrat
   const changed = recorded.find(({ name, checksum }) => checksums.get(name) !== checksum);
   if (changed !== undefined) {
     const message = `The migration ${changed.name} has changed since it was applied`;
-    throw refusal(message, "restore the file, and put the change into a new one", BASELINE_FIX);
+    throw refusal(
+      message,
+      "restore the file, and put the change into a new one",
+      `if only its comments have changed, run this SQL: UPDATE ${HISTORY_TABLE} ` +
+        `SET checksum = '${changed.checksum}' WHERE name = ${quoteString(changed.name)}`,
+    );
   }
   const firstNew = files.findIndex(({ name }) => !checksums.has(name));
   // The folder of an older release has fewer files than the database has records.

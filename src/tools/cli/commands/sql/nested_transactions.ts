@@ -17,8 +17,8 @@ import { addedStatement, type Statement } from "./statement_reader.ts";
 const CONTROL_KEYWORDS = ["BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE"];
 /** The savepoint that stands for the script's own transaction. */
 const OWN = "_raft_script";
-/** SQLite ignores this inside a transaction. It still has a result, which `-o json` prints. */
-const NO_OPERATION = "PRAGMA foreign_keys = ON";
+/** This changes nothing. It replaces a statement, because `-o json` prints a result for each. */
+const NO_OPERATION = "PRAGMA shrink_memory";
 
 export function mayWrite({ keyword, text }: Statement): boolean {
   if (keyword.startsWith(".")) return keyword === ".import";
@@ -44,8 +44,8 @@ export function unfinishedTransaction(): UsageError {
 export class NestedTransactions {
   /** The setting that SQLite would have after the statements so far. */
   areKeysOn: boolean;
-  /** The statements that SQLite can run only after the commit. */
-  readonly postponed: Statement[] = [];
+  /** True if the script has a `VACUUM`, which SQLite can run only after the commit. */
+  hasVacuum = false;
   /** The names of the open savepoints. A `BEGIN` counts as `OWN`. */
   readonly #open: string[] = [];
   #fault: UsageError | null = null;
@@ -60,8 +60,8 @@ export class NestedTransactions {
     if (CONTROL_KEYWORDS.includes(statement.keyword)) return this.#translateControl(statement);
     const isInOwnTransaction = this.#open.length > 0;
     if (!isInOwnTransaction && isPlainVacuum(statement)) {
-      this.postponed.push({ ...original, isLast: false });
-      return [];
+      this.hasVacuum = true;
+      return [{ ...statement, text: NO_OPERATION }];
     }
     const pragma = pragmaSetBy(statement);
     if (pragma?.name === "foreign_keys" && !isInOwnTransaction) this.areKeysOn = turnsOn(pragma);
@@ -88,9 +88,9 @@ export class NestedTransactions {
       this.#refuse(statement, "A script that writes cannot have a read-only transaction", fix);
     }
     if (keyword === "BEGIN") {
-      const canNest = open.length === 0 && isValidBegin(text);
+      if (open.length > 0) this.#refuse(statement, "A transaction is already open", "end it first");
       open.push(OWN);
-      return [canNest ? replaced(`SAVEPOINT ${OWN}`) : statement];
+      return [isValidBegin(text) ? replaced(`SAVEPOINT ${OWN}`) : statement];
     }
     if (head === "commit" || head === "rollback") {
       if (open.length === 0) this.#refuse(statement, `${keyword} has no BEGIN`, "remove it");
@@ -117,5 +117,5 @@ export class NestedTransactions {
 
 /** Any other form, such as `VACUUM INTO`, must fail before the changes that rely on it commit. */
 function isPlainVacuum({ keyword, text }: Statement): boolean {
-  return keyword === "VACUUM" && /^vacuum( main| temp)?$/.test(wordsOf(text).join(" "));
+  return keyword === "VACUUM" && /^vacuum( main)?$/.test(wordsOf(text).join(" "));
 }

@@ -17,27 +17,28 @@ export class ScriptSurvey {
   /** False if the script has foreign keys off from its first write to its end, as a dump does. */
   reliesOnKeys = false;
   #statementCount = 0;
-  #writes = false;
-  #hasOwnWrite = false;
+  #hasWrite = false;
+  /** Excludes the record of a migration, which precedes the pragmas of its file. */
+  #hasUserWrite = false;
 
   constructor(areKeysOn: boolean) {
     this.transactions = new NestedTransactions(areKeysOn);
   }
 
   get needsTransaction(): boolean {
-    return this.#statementCount > 1 && this.#writes;
+    return this.#statementCount > 1 && this.#hasWrite;
   }
 
   add(statement: Statement): void {
     const { keyword, text, isAdded } = statement;
-    if (!keyword.startsWith(".") || keyword === ".import") this.#statementCount += 1;
-    if (!this.#hasOwnWrite && mayWrite(statement)) {
-      this.#writes = true;
-      // The record of a migration precedes the pragmas of its file.
-      this.#hasOwnWrite = !isAdded;
+    if (!this.#hasUserWrite && mayWrite(statement)) {
+      this.#hasWrite = true;
+      this.#hasUserWrite = !isAdded;
     }
+    // A dot command that fails before the first write cannot leave a part of the script applied.
+    if (this.#hasWrite || !keyword.startsWith(".")) this.#statementCount += 1;
     this.transactions.translate(statement);
-    this.reliesOnKeys ||= this.#hasOwnWrite && this.transactions.areKeysOn;
+    this.reliesOnKeys ||= this.#hasUserWrite && this.transactions.areKeysOn;
     const pragma = pragmaSetBy(statement);
     if (pragma !== null) this.setPragmas.add(pragma.name);
     this.turnsKeysOff ||= pragma?.name === "foreign_keys" && !turnsOn(pragma);

@@ -51,7 +51,16 @@ describe("a script of raft sql", () => {
   });
 
   test("runs nothing if a transaction has no end or no beginning, or is read-only", async (bench) => {
-    for (const rest of ["BEGIN", "SAVEPOINT a", "COMMIT", "ROLLBACK", "BEGIN READONLY; COMMIT"]) {
+    for (
+      const rest of [
+        "BEGIN",
+        "SAVEPOINT a",
+        "COMMIT",
+        "ROLLBACK",
+        "BEGIN READONLY; COMMIT",
+        "BEGIN; BEGIN; COMMIT",
+      ]
+    ) {
       bench.callCount = 0;
       const { exit } = await errorOf(bench, [`INSERT INTO t VALUES (1); ${rest}`]);
       assert.deepEqual([exit, bench.callCount], [ExitCode.usage, 0], rest);
@@ -69,6 +78,17 @@ describe("a script of raft sql", () => {
         0,
       ]);
     }
+  });
+
+  test("changes nothing if a dot command after its only write fails", async (bench) => {
+    await bench.failure("INSERT INTO t VALUES (1);\n.output report.txt");
+    assert.equal(await bench.sql("SELECT a FROM t"), "");
+  });
+
+  test("lets the prompt continue after it has lost its connection", async (bench) => {
+    const file = join(bench.folder, "script.sql");
+    fs.writeFileSync(file, "INSERT INTO t VALUES ('LOST'); DELETE FROM t WHERE a = 1;");
+    assert.equal((await bench.type(`.read ${file}`, "SELECT count(*) FROM t;")).output, "0\n");
   });
 
   test("fails before its commit if a VACUUM is invalid", async (bench) => {
@@ -267,6 +287,12 @@ describe("the foreign keys of a script", () => {
       const script = `${KEYS_OFF_AND_ON} ${start} DELETE FROM p; INSERT INTO p VALUES (1), (2)`;
       assert.equal((await bench.failure(script))[0], ExitCode.condition, start);
     }
+  });
+
+  test("names the pragma if SQLite cannot check a foreign key", async (bench) => {
+    await bench.sql(`${FAMILY} CREATE TABLE q (a); CREATE TABLE d (a REFERENCES q (a))`);
+    assert.match((await errorOf(bench, [`${COPY} ${SWAP}`])).fix.join(), /foreign_keys = OFF/);
+    await bench.sql(`${KEYS_OFF} ${COPY} ${SWAP}`);
   });
 
   test("reports a deferred violation although the script ends the deferral", async (bench) => {

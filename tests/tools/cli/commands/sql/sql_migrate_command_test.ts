@@ -43,11 +43,12 @@ describe("raft sql migrate", () => {
       ...START,
       "2_double/migration.sql": `${DOUBLE} SELECT a FROM n;`,
       "10_it's.sql": "UPDATE n SET a = a + 1",
-      "11_empty.sql": "-- Nothing",
+      "2_double/down.sql": "DROP TABLE n",
+      "11_scale_down.sql": "-- Undo nothing",
       "meta/_journal.json": "{}",
       "migration_lock.toml": "",
     };
-    const names = ["1_start", "2_double", "10_it's", "11_empty"];
+    const names = ["1_start", "2_double", "10_it's", "11_scale_down"];
     assert.deepEqual(await migrate(files, "--dry-run"), { pending: names });
     assert.equal(await bench.sql(".tables"), "");
     assert.deepEqual(await migrate(files), { applied: names });
@@ -55,6 +56,12 @@ describe("raft sql migrate", () => {
     assert.deepEqual(await migrate(START), { applied: [] }, "an older folder");
     assert.deepEqual(await migrate(files, "--dry-run"), { pending: [] });
     assert.equal(await bench.sql("SELECT a FROM n"), "11\n");
+  });
+
+  testMigrate("prints nothing but the pending files with --quiet", async (_, bench) => {
+    const folder = folderOf(bench, START);
+    assert.equal(await bench.sql("migrate", folder, "-q", "--dry-run"), "1_start\n");
+    assert.equal(await bench.sql("migrate", folder, "-q"), "");
   });
 
   testMigrate("records no failed file, so that it can be corrected", async (migrate, bench) => {
@@ -114,10 +121,15 @@ describe("raft sql migrate", () => {
       { "2_double/up.sql": DOUBLE },
       { "2_double.ts": "" },
       { "1_start/migration.sql": DOUBLE },
-      { "1_start.down.sql": "DROP TABLE n" },
-      ...["+goose Down", "migrate:down", "Down"].map((mark) => ({
-        "2.sql": `${DOUBLE}-- ${mark}\nDROP TABLE n`,
-      })),
+      { "01_start copy.sql": START["1_start.sql"] },
+      { "1_start.revert.sql": "DROP TABLE n" },
+      { "2_double.down.sql": "DROP TABLE n" },
+      { "2_double/migration.sql": DOUBLE, "2_double/seed.sql": DOUBLE },
+      ...["+goose Down", "migrate:down", "== DOWN ==", "@undo", "-- create above / drop below"].map(
+        (mark) => ({
+          "2.sql": `${DOUBLE}-- ${mark}\nDROP TABLE n`,
+        }),
+      ),
       { "2.sql": Uint8Array.of(0xe9) },
     ];
     for (const files of others) {
