@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { constants } from "node:os";
 import { Worker } from "node:worker_threads";
 import { SYNC_THREADS_MAX } from "../../limits.ts";
+import { errnoName } from "../shared/system_error.ts";
 
 /** `errnoFunction` names the function that returns the address of the thread's `errno`. */
 export interface CLibrary {
@@ -93,8 +93,4 @@ export class ControlThreads {
     thread.on("exit", () => onFailure(new Error("the worker thread has exited")));
     thread.unref();
   }
-}
-
-function errnoName(errno: number): string {
-  return Object.entries(constants.errno).find(([, number]) => number === errno)?.[0] ?? "UNKNOWN";
 }

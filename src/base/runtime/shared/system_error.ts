@@ -155,3 +155,9 @@ export async function withFileError<Result>(
     throw fileError({ ...what, error });
   }
 }
+
+/** Returns the code of an `errno` value, such as `EIO`. */
+export function errnoName(errno: number): string {
+  const names = Object.entries(os.constants.errno);
+  return names.find(([, number]) => number === errno)?.[0] ?? "UNKNOWN";
+}

@@ -104,7 +104,7 @@ export class SystemProcess implements HostProcess {
   async notifyServiceManager(state: string): Promise<void> {
     const socketPath = process.env["NOTIFY_SOCKET"];
     if (socketPath === undefined || socketPath === "") return;
-    await (await import("./process/service_manager.ts")).notifyServiceManager(socketPath, state);
+    (await import("./process/service_manager.ts")).notifyServiceManager(socketPath, state);
   }
 
   exitAfterFlush(): void {

@@ -22,7 +22,7 @@ async function syncsWith(...results: (string | null | Error)[]): Promise<string[
     const code = respond("fsync");
     done(code === null ? null : Object.assign(new Error("fsync"), { code }));
   });
-  const loadKernelLock = async () => null;
+  const loadKernelLock = () => null;
   const files = new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, sync });
   using folder = temporaryFolder();
   const file = await files.open(`${folder.path}/file`, "create");

@@ -53,6 +53,7 @@ import { orElse } from "../../../or_else.ts";
 import { isWindows } from "../../platform.ts";
 import { type FileLock, LockedError, type LockHolder } from "../../runtime.ts";
 import { retryWhileInUseSync } from "./file_in_use.ts";
+import type { KernelLock } from "./kernel_lock.ts";
 import { holdPipe, isPipeHeld, isPipeName, newPipeName } from "./lock_pipe.ts";
 import {
   formatLockRecord,
@@ -74,50 +75,6 @@ const ATTEMPTS_MAX = 16;
 const FILE_MODE = 0o600;
 
 const FORCE = { force: true };
-
-/**
- * Access to flock(2). The kernel releases such a lock when its holder dies, and the lock is visible
- * from every container on the host. The methods throw system errors unchanged.
- */
-export interface KernelLock {
-  /**
-   * Locks a file, which must be new so that no other process can have locked it. Returns a function
-   * that releases the lock, or null if the file system does not support locks.
-   */
-  hold(path: string): (() => void) | null;
-  /** Returns null if the result is unknown. */
-  isHeld(path: string): boolean | null;
-}
-
-/**
- * Builds a `KernelLock` that opens the file and locks its descriptor. `lock` is a non-blocking
- * flock call. It returns true if it acquired the lock, false if the file is already locked, and
- * null if the result is unknown.
- */
-export function lockByDescriptor(
-  lock: (descriptor: number, kind: "exclusive" | "shared") => boolean | null,
-): KernelLock {
-  return {
-    hold(path) {
-      const descriptor = fs.openSync(path, fs.constants.O_RDWR);
-      if (lock(descriptor, "exclusive") === true) return () => fs.closeSync(descriptor);
-      fs.closeSync(descriptor);
-      return null;
-    },
-
-    isHeld(path) {
-      const descriptor = fs.openSync(path, fs.constants.O_RDONLY);
-      try {
-        // Use a shared lock, so that two concurrent probes do not mistake each other for the
-        // holder.
-        const isFree = lock(descriptor, "shared");
-        return isFree === null ? null : !isFree;
-      } finally {
-        fs.closeSync(descriptor);
-      }
-    },
-  };
-}
 
 /** A process that tries to acquire the lock, and the system calls that it uses. */
 export interface LockContender {
@@ -305,11 +262,10 @@ class LockAttempt {
   }
 
   #isHeld(path: string, record: LockRecord | null): boolean {
-    if (this.#contender.kernelLock !== null && (record === null || record.kernelLock)) {
-      const isHeld = this.#contender.kernelLock.isHeld(path);
-      if (isHeld !== null) return isHeld;
-    }
-    if (record === null) return false;
+    const { kernelLock } = this.#contender;
+    // An unreadable record must not block a start, even if the file system rejects the test.
+    if (record === null) return orElse(() => kernelLock?.isHeld(path) ?? false, false);
+    if (kernelLock !== null && record.kernelLock) return kernelLock.isHeld(path);
     // A closed pipe proves that the holder has exited, even if another process has its pid now.
     if (isPipeName(record.socket) && record.socket === this.#contender.closedSocket) return false;
     return this.#contender.isAlive(record) || this.#isHeldViaSocket(record);

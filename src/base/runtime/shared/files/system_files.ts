@@ -21,7 +21,8 @@ import {
 import { readOwners } from "./directory_owners.ts";
 import { bytesForFiles, diskBytes } from "./disk_bytes.ts";
 import { retryWhileInUse } from "./file_in_use.ts";
-import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
+import { acquireFileLock, findLockHolder } from "./file_lock.ts";
+import type { KernelLock } from "./kernel_lock.ts";
 import { type GradualRemoval, removeGradually } from "./gradual_removal.ts";
 import { createFile, createFolders } from "./owned_folder.ts";
 import { fileError, systemErrorCode, withFileError } from "../system_error.ts";
@@ -61,8 +62,8 @@ export interface SystemFileCalls {
     parts: readonly Uint8Array[],
     position: number,
   ) => number;
-  /** Resolves to null if the runtime has no flock(2). */
-  readonly loadKernelLock: () => Promise<KernelLock | null>;
+  /** Returns null if the process cannot call flock(2). */
+  readonly loadKernelLock: () => KernelLock | null;
   /** Resolves to false on any failure. */
   readonly preallocate?: (descriptor: number, bytes: number) => Promise<boolean>;
   readonly dropPages?: (descriptor: number, start: number, bytes: number) => void;
@@ -189,12 +190,12 @@ export class SystemFileSystem implements FileSystem {
 
   async lock(path: string): Promise<FileLock> {
     checkPathResolvable(path);
-    return await acquireFileLock(path, await this.#systemCalls.loadKernelLock());
+    return await acquireFileLock(path, this.#systemCalls.loadKernelLock());
   }
 
   async lockHolder(path: string): Promise<LockHolder | null> {
     checkPathResolvable(path);
-    return await findLockHolder(path, await this.#systemCalls.loadKernelLock());
+    return await findLockHolder(path, this.#systemCalls.loadKernelLock());
   }
 
   async owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {

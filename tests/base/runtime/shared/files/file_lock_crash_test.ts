@@ -8,11 +8,11 @@ import { test } from "node:test";
 import { LockedError } from "../../../../../src/base/runtime/runtime.ts";
 import {
   type HeldFileLock,
-  type KernelLock,
   type LockContender,
   type LockFiles,
   takeFileLock,
 } from "../../../../../src/base/runtime/shared/files/file_lock.ts";
+import type { KernelLock } from "../../../../../src/base/runtime/shared/files/kernel_lock.ts";
 import {
   ownIdentity,
   type ProcessIdentity,

@@ -13,10 +13,8 @@ import {
   type FileSystem,
   LockedError,
 } from "../../../../../src/base/runtime/runtime.ts";
-import {
-  acquireFileLock,
-  type KernelLock,
-} from "../../../../../src/base/runtime/shared/files/file_lock.ts";
+import { acquireFileLock } from "../../../../../src/base/runtime/shared/files/file_lock.ts";
+import type { KernelLock } from "../../../../../src/base/runtime/shared/files/kernel_lock.ts";
 import { newPipeName } from "../../../../../src/base/runtime/shared/files/lock_pipe.ts";
 import {
   formatLockRecord,

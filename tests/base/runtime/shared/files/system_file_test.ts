@@ -11,7 +11,7 @@ import {
   writeEach,
 } from "../../../../../src/base/runtime/shared/files/system_files.ts";
 import { syncFile } from "../../../../../src/core/storage/sync_file.ts";
-import { createRealHarness, runningRuntime } from "../../real_harness.ts";
+import { createRealHarness } from "../../real_harness.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
 import { thrownBy } from "../../../../kit/thrown_by.ts";
 import { needsLinux } from "../../../../kit/tools.ts";
@@ -24,7 +24,7 @@ async function withFile(
   using directory = temporaryFolder();
   const path = join(directory.path, "file");
   const file = new SystemFile(
-    { writeParts, loadKernelLock: async () => null },
+    { writeParts, loadKernelLock: () => null },
     fs.openSync(path, "w+"),
     path,
   );
@@ -38,7 +38,7 @@ async function withFile(
 test("open with mustExist allows writes, but creates no file", async () => {
   using directory = temporaryFolder();
   const path = join(directory.path, "file");
-  const files = new SystemFileSystem({ writeParts: writeEach, loadKernelLock: async () => null });
+  const files = new SystemFileSystem({ writeParts: writeEach, loadKernelLock: () => null });
   await assert.rejects(files.open(path, "write", { mustExist: true }), { code: "ENOENT" });
   fs.writeFileSync(path, "ab");
   const file = await files.open(path, "write", { mustExist: true });
@@ -88,7 +88,7 @@ test("write reports the path and the cause of a system error", async () => {
 test("a closed file does not touch the file that has received its descriptor", async () => {
   using directory = temporaryFolder();
   const path = join(directory.path, "file");
-  const calls = { writeParts: writeEach, loadKernelLock: async () => null };
+  const calls = { writeParts: writeEach, loadKernelLock: () => null };
   const file = new SystemFile(calls, fs.openSync(path, "w+"), path);
   await file.close();
   await withFile(writeEach, async (other) => {
@@ -135,7 +135,7 @@ test("reserve preallocates disk space if the runtime supports it", async () => {
     const file = await runtime.files.open(path, "create");
     const isReserved = await file.reserve(bytes);
     await file.close();
-    assert.equal(isReserved, runningRuntime === "bun" && process.platform === "linux");
+    assert.equal(isReserved, process.platform === "linux");
     if (isReserved) assert.ok(fs.statSync(path).blocks * 512 >= bytes);
   } finally {
     await dispose();

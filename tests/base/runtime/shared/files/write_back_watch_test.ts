@@ -1,11 +1,10 @@
 /** Tests the detection of failed write-backs with the real system call. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { tracksErrorsPerDescriptor } from "../../../../src/base/runtime/bun/write_back_watch.ts";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
-import { temporaryFolder } from "../../../kit/temporary_folder.ts";
-import { needsExt4 } from "../../../kit/tools.ts";
-import { runningRuntime } from "../real_harness.ts";
+import { tracksErrorsPerDescriptor } from "../../../../../src/base/runtime/shared/files/write_back_watch.ts";
+import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
+import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
+import { needsExt4 } from "../../../../kit/tools.ts";
 
 describe("a watch for failed write-backs", () => {
   it("is not trusted on an old kernel or on gVisor", () => {
@@ -13,7 +12,7 @@ describe("a watch for failed write-backs", () => {
     assert.deepEqual(releases.map(tracksErrorsPerDescriptor), [false, false, false, true, true]);
   });
 
-  const skip = runningRuntime === "bun" ? needsExt4() : "needs Bun";
+  const skip = needsExt4();
   it("exists on ext4, and reports nothing for unsynced pages", { skip }, async () => {
     using folder = temporaryFolder();
     const file = await (await detectRuntime()).files.open(`${folder.path}/file`, "create");

@@ -4,13 +4,12 @@ import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import { needsLinux } from "../../../kit/tools.ts";
-import { runningRuntime } from "../real_harness.ts";
 
 const host = "127.0.0.1";
 const { network } = await detectRuntime();
 
 describe("a listener for its own user", () => {
-  const skip = runningRuntime !== "bun" || needsLinux("bash");
+  const skip = needsLinux("bash");
 
   it(
     "drops the request of a client that has closed its socket, and so has no owner",
@@ -38,7 +37,7 @@ describe("a listener for its own user", () => {
   );
 
   it("reports once that the kernel does not name the owner of a listener", { skip }, async () => {
-    const { ownUserCheck } = await import("../../../../src/base/runtime/bun/peer_user.ts");
+    const { ownUserCheck } = await import("../../../../src/base/runtime/shared/peer_user.ts");
     const { port, close } = await network.listen({ host, port: 0, onConnection: () => {} });
     await close();
     let reports = 0;

@@ -5,24 +5,21 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { unlink } from "node:fs/promises";
 import { describe, it } from "node:test";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import {
   LARGE_FILE_BYTES,
   removeGradually,
   STEP_BYTES,
-} from "../../../../src/base/runtime/shared/files/gradual_removal.ts";
+} from "../../../../../src/base/runtime/shared/files/gradual_removal.ts";
 import {
   type SystemFileCalls,
   SystemFileSystem,
   writeVectored,
-} from "../../../../src/base/runtime/shared/files/system_files.ts";
-import {
-  isOnlyDescriptorOnLinux,
-  loadBunFunction,
-} from "../../../../src/base/runtime/shared/process/bun_system_calls.ts";
-import { temporaryFolder } from "../../../kit/temporary_folder.ts";
-import { needsExt4 } from "../../../kit/tools.ts";
-import { runningRuntime } from "../real_harness.ts";
+} from "../../../../../src/base/runtime/shared/files/system_files.ts";
+import { loadFunction } from "../../../../../src/base/runtime/shared/foreign.ts";
+import { isOnlyDescriptorOnLinux } from "../../../../../src/base/runtime/shared/process/system_calls.ts";
+import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
+import { needsExt4 } from "../../../../kit/tools.ts";
 
 /** The last step leaves 5 bytes. */
 const BYTES = LARGE_FILE_BYTES + STEP_BYTES + 5;
@@ -33,7 +30,7 @@ const F_SETLEASE = 1024;
 const F_RDLCK = 0;
 const SIGURG = 23;
 
-const fcntl = (...args: number[]) => loadBunFunction("fcntl", ["int", "int", "int"])!(...args);
+const fcntl = (...args: number[]) => loadFunction("fcntl", ["i32", "i32", "i32"])!(...args);
 
 /** `size` also works after the removal. It uses O_PATH, which a lease does not count as open. */
 function largeFile(bytes = BYTES) {
@@ -62,11 +59,11 @@ async function remove(path: string): Promise<void> {
 }
 
 function filesWith(calls: Partial<SystemFileCalls>): SystemFileSystem {
-  const loadKernelLock = async () => null;
+  const loadKernelLock = () => null;
   return new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, ...calls });
 }
 
-const skip = runningRuntime === "bun" ? needsExt4() : "needs Bun";
+const skip = needsExt4();
 const unusedFile = { syncParent: async () => {}, isOnlyDescriptor: () => true };
 
 describe("removing a large file", () => {
