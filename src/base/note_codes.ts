@@ -37,6 +37,8 @@ export const NOTE_CODES = [
   "tls_optional",
   /** The node requires credentials, but still has the option that lets it start without them. */
   "insecure_left_over",
+  /** The node's environment prevents a safety check, for example by forbidding FFI. */
+  "check_missing",
   /** The node has reached its connection limit, and accepts only nodes and operators. */
   "connection_limit",
   /** A new client cannot write, because it can reach the leader neither directly nor indirectly. */
@@ -125,6 +127,7 @@ export type NoteCode = typeof NOTE_CODES[number];
  * every unknown entry of `notes` as a problem. Their messages must include the remedy.
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
+  "check_missing",
   "field_missing",
   "insecure_left_over",
   "leader_preferred",

@@ -84,7 +84,7 @@ export const OTHER_USER = "without credentials, only the user who started this p
 /** Advice for a client that gets `OTHER_USER` from a node. */
 export const OTHER_USER_FIX =
   "connect as that user, or start the node with a secret (raft secret " +
-  "new, RAFT_SECRET), or with --insecure to admit every user";
+  "new, RAFT_SECRET, option tls), or with --insecure (option insecure) to admit every user";
 
 /** The rejection message for a peer that connects with TLS to a node without TLS. */
 export const NO_TLS = "this node does not use TLS: connect without a secret or certificate, or " +

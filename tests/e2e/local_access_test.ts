@@ -1,17 +1,18 @@
 /** Tests who may use the loopback ports of a node that has no credentials. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { chmodSync, chownSync, copyFileSync, mkdirSync } from "node:fs";
+import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync } from "node:fs";
 import { after, describe, it } from "node:test";
 import { needsLinux, needsRoot, needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
+import { needsNamespaces } from "./kit/guides/guide_machines.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, cleanEnvironment, raftCommand, runRaft } from "./kit/run_raft.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
 import { Workbench } from "./kit/workbench.ts";
 
-const [ROOT, OWNER, STRANGER] = [0, 1500, 1501];
+const [ROOT, OWNER, STRANGER, UNMAPPED] = [0, 1500, 1501, 65_534];
 
 const bench = new Workbench();
 after(() => bench.dispose());
@@ -92,6 +93,44 @@ describe("a node on loopback", () => {
     run(["chown", "-R", `${OWNER}`, bench.path("tls")]);
     const optional = ["--tls-dir", "tls/node-1", "--tls-optional"];
     assert.deepEqual(await accessByUser("optional", optional), [admitted, admitted, refused]);
+  });
+
+  const inNamespaces = { skip: skip || needsNamespaces(), timeout: TEST_TIMEOUT_MS };
+
+  it("needs --insecure as the user that stands for all unmapped users", inNamespaces, async () => {
+    const addresses = await freeAddresses();
+    const start = (user: number, flags: readonly string[]): OwnProcess =>
+      new OwnProcess({
+        command: [
+          ...["unshare", `--map-user=${user}`, `--map-group=${user}`, ...raftCommand],
+          ...["start", "--data", `mapped-${user}`, ...nodeFlags(addresses), ...flags],
+        ],
+        environment: { ...cleanEnvironment(), ...plainVariables },
+        folder: bench.folder,
+      });
+    assert.equal((await start(UNMAPPED, []).ended).code, 2);
+    assert.ok(!existsSync(bench.path(`mapped-${UNMAPPED}`)));
+    for (const [user, flags] of [[UNMAPPED, ["--insecure"]], [OWNER, []]] as const) {
+      const node = start(user, flags);
+      await putGreeting(addresses).finally(() => node.kill());
+    }
+  });
+
+  const withNat = { ...inNamespaces, skip: inNamespaces.skip || needsTool("nft") };
+  it("sends its refusal to a client that NAT has redirected", withNat, () => {
+    const script = `
+      ip link set lo up
+      nft "add table ip ports; add chain ip ports out { type nat hook output priority -100; }"
+      nft "add rule ip ports out tcp dport 80 redirect to :8080"
+      "$@" start --id 1 --bootstrap --data ${bench.path("redirected")} --api 127.0.0.1:8080 &
+      "$@" wait leader -q -t 60s
+      for port in 8080 80; do
+        curl -s --noproxy '*' -o /dev/null -w '%{http_code} ' 127.0.0.1:$port/v1/kv/absent
+      done
+      kill $!
+      wait`;
+    const { output } = run(["unshare", "--net", "bash", "-c", script, "bash", ...raftCommand]);
+    assert.equal(output, "404 403 ");
   });
 
   const options = { skip: needsTool("curl"), timeout: TEST_TIMEOUT_MS };

@@ -10,6 +10,6 @@ import type { Runtime } from "./runtime.ts";
  * custom runtime may define it as a getter. The result type makes an omitted field a compile error.
  */
 export function deriveRuntime(runtime: Runtime, replaced: Partial<Runtime>): Required<Runtime> {
-  const { name, version, network, files, clock, random, memory } = runtime;
-  return { name, version, network, files, clock, random, memory, ...replaced };
+  const { name, version, network, files, clock, random, memory, sandbox } = runtime;
+  return { name, version, network, files, clock, random, memory, sandbox, ...replaced };
 }

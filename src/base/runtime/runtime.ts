@@ -27,6 +27,24 @@ export interface Runtime {
   readonly random: Random;
   /** Measures the memory. Without it, a node ignores its memory limit. */
   readonly memory?: MemoryGauge | undefined;
+  /**
+   * Absent on systems other than Linux, which have none of the affected checks.
+   *
+   * @ignore
+   */
+  readonly sandbox?: Sandbox | undefined;
+}
+
+/**
+ * The restrictions of this process that disable a safety check.
+ *
+ * @ignore
+ */
+export interface Sandbox {
+  /** True if the process cannot call the C library. */
+  forbidsFfi(): boolean;
+  /** True if the kernel reports other users with the id of this process's user, or of root. */
+  disguisesUsers(): boolean;
 }
 
 /**
@@ -262,8 +280,8 @@ export interface ListenOptions {
   /** If true, a TLS listener also accepts plaintext connections. Their `certificate` is null. */
   readonly isTlsOptional?: boolean;
   /**
-   * Refuses plaintext connections from local users other than this process's user and root. Only Bun
-   * on Linux has this check. It calls `onUnsupported` if the kernel cannot name a client's user.
+   * Refuses plaintext connections from local users other than this process's user and root. Only
+   * Linux has this check. It calls `onUnsupported` if it cannot identify the user of each client.
    *
    * @ignore
    */
@@ -721,12 +739,28 @@ export class LockedError extends RaftError {
   readonly holderPid: number | null;
   /** True if the current process itself holds the lock. */
   readonly isOwn: boolean;
+  /**
+   * The lock file, if this process cannot test whether its holder still runs.
+   *
+   * @ignore
+   */
+  readonly untestedFile: string | undefined;
 
   /** Creates the error for the lock at `path`. */
-  constructor(path: string, holderPid: number | null, options: { readonly isOwn?: boolean } = {}) {
-    super(`Cannot lock "${path}": held by process ${holderPid ?? "unknown"}`);
+  constructor(
+    path: string,
+    holderPid: number | null,
+    { isOwn = false, untestedFile }: { readonly isOwn?: boolean; readonly untestedFile?: string } =
+      {},
+  ) {
+    const fix = untestedFile === undefined ? [] : [
+      "start Node without --no-experimental-ffi, so that it can test the lock",
+      `or, if you are sure that no other process uses the directory, delete "${untestedFile}"`,
+    ];
+    super(`Cannot lock "${path}": held by process ${holderPid ?? "unknown"}`, { fix });
     this.holderPid = holderPid;
-    this.isOwn = options.isOwn ?? false;
+    this.isOwn = isOwn;
+    this.untestedFile = untestedFile;
   }
 }
 

@@ -71,7 +71,7 @@ export interface DiscoverySettings {
 export interface AutopilotOptions extends
   Pick<
     NodeOptions,
-    "dataPath" | "listen" | "tls" | "tlsOptional" | "ownUserOnly" | "segmentBytes"
+    "dataPath" | "listen" | "tls" | "tlsOptional" | "insecure" | "segmentBytes"
   > {
   readonly runtime: Runtime;
   readonly logger: Logger;

@@ -130,7 +130,7 @@ export async function supervise(
     listen,
     tls,
     tlsOptional,
-    ownUserOnly: base.ownUserOnly,
+    insecure: base.insecure ?? false,
     ...(segmentBytes !== undefined && { segmentBytes }),
     signal: stopping,
     canSelfRepair: options.selfRepair === true,

@@ -141,8 +141,8 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
   readonly tlsOptional?: boolean;
   /**
    * Allows a node without `tls`, or with `tlsOptional`, to listen on an address other than loopback.
-   * Anyone who can reach that address then has full access. It has no effect on a node that
-   * requires TLS.
+   * Anyone who can reach that address then has full access. On Linux, it also admits the other
+   * users of the machine. It has no effect on a node that requires TLS.
    */
   readonly insecure?: boolean;
   /**

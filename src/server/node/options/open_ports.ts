@@ -1,6 +1,6 @@
 /**
- * Refuses to start a node that would give other machines access without a credential, unless the
- * option `insecure` allows it.
+ * Refuses to start a node that would give other machines or users access without a credential,
+ * unless the option `insecure` allows it.
  *
  * @module
  */
@@ -8,7 +8,9 @@ import { type HostAndPort, isLoopbackHost, joinAddress } from "../../../base/add
 import type { Note } from "../../../base/note_codes.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import { checkPlaintextAllowed } from "../../../core/storage/directory/tls_settings_file.ts";
+import { reliesOnLoopback } from "../port/port.ts";
 import {
+  disguisedUsersError,
   INSECURE_LEFT_OVER,
   openPortError,
   optionalTlsError,
@@ -27,15 +29,15 @@ export function isOnNetwork(runtime: Pick<Runtime, "name">, { host }: HostAndPor
 
 /** Call this before the node creates any file. */
 export async function checkOpenPorts(runtime: Runtime, options: PortsOptions): Promise<void> {
-  const { listen, api, etcd, dataPath, tls, tlsOptional, insecure } = options;
-  const requiresCredentials = tls !== undefined && !tlsOptional;
-  if (requiresCredentials || insecure === true) return;
+  const { listen, api, etcd, dataPath, tls } = options;
+  if (!reliesOnLoopback(options)) return;
   const open = [listen, api, etcd].find((at) => at !== undefined && isOnNetwork(runtime, at));
-  if (open === undefined) return;
-  if (tls !== undefined) throw optionalTlsError(joinAddress(open));
+  if (open === undefined && !runtime.sandbox?.disguisesUsers()) return;
+  const address = joinAddress(open ?? listen);
+  if (tls !== undefined) throw optionalTlsError(address);
   // A node that had credentials needs those again. A new secret would lock it out of its cluster.
   if (dataPath !== undefined) await checkPlaintextAllowed(runtime.files, dataPath);
-  throw openPortError(joinAddress(open));
+  throw open === undefined ? disguisedUsersError(address) : openPortError(address);
 }
 
 /** Reports the options that are meant only for the time in which a cluster gets its credentials. */

@@ -41,7 +41,6 @@ import { httpNoticeFor } from "./http_notice.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
 import { NamedListener, type NodeAddresses } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
-import { USER_CHECK_FIX } from "./port_advice.ts";
 
 const LINGER_CHECK_MS = 5;
 
@@ -71,7 +70,17 @@ export interface PortOptions extends ConnectionBounds {
   readonly tls?: TlsSource | undefined;
   readonly tlsOptional?: boolean;
   readonly insecure?: boolean;
-  readonly ownUserOnly?: boolean | undefined;
+}
+
+/**
+ * True if the node accepts clients without credentials, and lacks the option `insecure`. It must
+ * then listen on loopback, and admits only its own user and root.
+ */
+export function reliesOnLoopback(
+  { tls, tlsOptional, insecure }: Pick<PortOptions, "tls" | "tlsOptional" | "insecure">,
+): boolean {
+  const requiresCredentials = tls !== undefined && !tlsOptional;
+  return !requiresCredentials && insecure !== true;
 }
 
 /** The parts that several nodes share if they use one listener. See shared_port.ts. */
@@ -96,6 +105,7 @@ export class Port {
   rankMaxOf = ({ isForServers }: PeerCertificate): Rank => isForServers ? "peer" : "client";
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
+  #isUserCheckUnsupported = false;
   /**
    * The last logged rejection for each node id or host. The size is limited, because a remote side
    * can claim any id.
@@ -120,6 +130,11 @@ export class Port {
   /** Has the actual port after `listen`. */
   get address(): Address {
     return this.#listener?.address ?? joinAddress(this.#options.listen);
+  }
+
+  /** True if a listener should check the user of each client, but cannot. */
+  get isUserCheckUnsupported(): boolean {
+    return this.#isUserCheckUnsupported;
   }
 
   get acceptance(): ConnectionAcceptance {
@@ -167,12 +182,8 @@ export class Port {
     options: Omit<ListenOptions, keyof HostAndPort>,
   ): Promise<NamedListener<Listener>> {
     const { network, clock } = this.runtime;
-    const onUnsupported = (): void =>
-      this.#logger.warn(
-        "Every user of this machine can connect: the kernel does not report a client's user",
-        { event: "user_check_unsupported", fix: USER_CHECK_FIX },
-      );
-    const ownUserOnly = this.#options.ownUserOnly ? { onUnsupported } : undefined;
+    const onUnsupported = (): void => void (this.#isUserCheckUnsupported = true);
+    const ownUserOnly = reliesOnLoopback(this.#options) ? { onUnsupported } : undefined;
     const open = (at: HostAndPort): Promise<Listener> =>
       network.listen({ ...options, ...at, ownUserOnly });
     return NamedListener.open(where, { open, routes: network.routes, clock, logger: this.#logger });

@@ -42,6 +42,14 @@ export function openPortError(address: Address): InvalidRequestError {
   return new InvalidRequestError(message, { fix: OPEN_PORT_FIX });
 }
 
+export function disguisedUsersError(address: Address): InvalidRequestError {
+  const message =
+    `Cannot listen on ${address} without credentials: in this user namespace, other ` +
+    "users of the machine appear as the node's own user, and would have full access";
+  const fix = [...OPEN_PORT_FIX, "or run the node under a user id other than 65534"];
+  return new InvalidRequestError(message, { fix });
+}
+
 export function optionalTlsError(address: Address): InvalidRequestError {
   const message = {
     program: `Cannot listen on ${address} with tlsOptional: ${RISK}`,
@@ -49,9 +57,6 @@ export function optionalTlsError(address: Address): InvalidRequestError {
   };
   return new InvalidRequestError(message, { fix: OPTIONAL_TLS_FIX });
 }
-
-export const USER_CHECK_FIX = "if the machine has other users, start the node with a secret " +
-  "(raft secret new, RAFT_SECRET)";
 
 export const TLS_IS_OPTIONAL = "it still accepts plaintext connections without credentials; " +
   "after all nodes and clients have credentials, restart it without --tls-optional (option " +

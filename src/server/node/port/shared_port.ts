@@ -183,6 +183,10 @@ class GroupPort extends Port {
     return this.#sharedPort.address;
   }
 
+  override get isUserCheckUnsupported(): boolean {
+    return this.#sharedPort.isUserCheckUnsupported;
+  }
+
   override listen(replyTo: (hello: Hello) => HelloReply): Promise<void> {
     this.replyTo = replyTo;
     const name = this.#clusterName;

@@ -24,6 +24,7 @@ import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { hasDatabase } from "../../../core/state_machine/store_adapter.ts";
 import type { KeptFolders } from "./kept_folders.ts";
+import { missingCheckNotes } from "./missing_checks.ts";
 
 /** A part of the node that contributes to its status. */
 export interface StatusSource {
@@ -71,6 +72,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
     ...migrationNotes(deps.options),
+    ...missingCheckNotes(deps),
   ].map((note) => deps.keptFolders.withAdvice(note));
   const status: RaftStatus = {
     ...commonFields(deps),

@@ -39,6 +39,12 @@ export class SimulatedRuntime implements Runtime {
   readonly random: Random;
   /** The gauge that the host had when the process started. */
   readonly memory: MemoryGauge | undefined;
+  /**
+   * The restrictions that the host had when the process started.
+   *
+   * @ignore
+   */
+  readonly sandbox: Runtime["sandbox"];
   /** The process that this runtime belongs to. */
   readonly process: SimulatedProcess;
 
@@ -50,6 +56,7 @@ export class SimulatedRuntime implements Runtime {
     clock: Clock;
     random: Random;
     memory?: MemoryGauge | undefined;
+    sandbox?: Runtime["sandbox"];
   }) {
     this.process = parts.process;
     this.network = parts.network;
@@ -57,6 +64,7 @@ export class SimulatedRuntime implements Runtime {
     this.clock = parts.clock;
     this.random = parts.random;
     this.memory = parts.memory;
+    this.sandbox = parts.sandbox;
   }
 }
 
@@ -70,6 +78,12 @@ export class SimulatedMachine {
   readonly clock: ClockSettings;
   /** Simulates a memory limit for the processes that start later. Default: no limit. */
   memory: MemoryGauge | undefined;
+  /**
+   * Restricts the processes that start later. Default: no restrictions.
+   *
+   * @ignore
+   */
+  sandbox: Runtime["sandbox"];
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   #bootCount = 0;
@@ -114,6 +128,7 @@ export class SimulatedMachine {
       clock: new SimulatedClock({ process, settings: this.clock, prng: random.fork("clock") }),
       random,
       memory: this.memory,
+      sandbox: this.sandbox,
     });
     return this.#runtime;
   }

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import type { ByteStream } from "../../../../src/base/runtime/runtime.ts";
+import { UserGate } from "../../../../src/base/runtime/shared/peer_user.ts";
 import { needsLinux } from "../../../kit/tools.ts";
 
 const host = "127.0.0.1";
@@ -36,12 +38,35 @@ describe("a listener for its own user", () => {
     },
   );
 
-  it("reports once that the kernel does not name the owner of a listener", { skip }, async () => {
-    const { ownUserCheck } = await import("../../../../src/base/runtime/shared/peer_user.ts");
+  it("reports no refusal for a client that has reset its connection", { skip }, async () => {
+    const first = Promise.withResolvers<ByteStream>();
+    const ownUserOnly = { onUnsupported: () => assert.fail("the kernel lacks sock_diag") };
+    const onConnection = (stream: ByteStream): void => {
+      stream.start({ data: () => {}, closed: () => {} });
+      first.resolve(stream);
+    };
+    const options = { host, port: 0, ownUserOnly, hearsRefused: true, onConnection };
+    const { port, close } = await network.listen(options);
+    // A load balancer ends its health checks like this.
+    const reset = `const socket = net.connect(${port}, "${host}", () => socket.resetAndDestroy())`;
+    assert.equal(spawnSync("node", ["-e", reset]).status, 0);
+    const client = await network.connect({ host, port, timeoutMs: 60_000 });
+    client.start({ data: () => {}, closed: () => {} });
+    const accepted = await first.promise;
+    for (const stream of [client, accepted]) stream.destroy();
+    await close();
+    assert.equal(accepted.refusal ?? null, null);
+  });
+
+  it("admits every client, and reports it, if the kernel does not name the owner of a listener", {
+    skip,
+  }, async () => {
     const { port, close } = await network.listen({ host, port: 0, onConnection: () => {} });
     await close();
     let reports = 0;
-    const check = () => ownUserCheck({ host, port }, () => void (reports += 1));
-    assert.deepEqual([check(), check(), reports], [null, null, 1]);
+    const ownUserOnly = { onUnsupported: () => void (reports += 1) };
+    const gate = new UserGate({ host, port, ownUserOnly, onConnection: () => {} });
+    gate.probe(port);
+    assert.deepEqual([gate.refusalOf({}), reports], [null, 1]);
   });
 });

@@ -80,7 +80,6 @@ class DevNode {
       formation: { kind: "bootstrap" },
       dataPath,
       listen,
-      ownUserOnly: true,
       usage: () => host.usage(),
       logger: createLogtapeLogger({ level: "warn", format: "text", isColored, write }),
     });

@@ -91,6 +91,7 @@ export async function checkCluster(
     checkIdentity(probes, clusterId),
     ...probes.flatMap(checkOtherCluster),
     ...probes.flatMap(checkMigrationFlags),
+    ...probes.flatMap(reportMissingChecks),
     checkVersions(probes),
     ...checkMachineVersions(view, verdict),
     ...checkMachineCode(view),
@@ -236,6 +237,12 @@ function checkMigrationFlags({ status }: StatusProbeResult): CheckResult[] {
   return notesOf(status)
     .filter(({ code }) => code === "tls_optional" || code === "insecure_left_over")
     .map(({ message }) => warning("access", `node ${status.nodeId}: ${message}`, []));
+}
+
+function reportMissingChecks({ status }: StatusProbeResult): CheckResult[] {
+  return notesOf(status)
+    .filter(({ code }) => code === "check_missing")
+    .map(({ message }) => warning("safety checks", `node ${status.nodeId}: ${message}`, []));
 }
 
 function checkVersions(probes: readonly StatusProbeResult[]): CheckResult {

@@ -188,7 +188,6 @@ function commonOptions(
     tlsOptional: values.tlsOptional,
     // The node would report the flag as left over, although the page needs it.
     insecure: values.insecure && !(requiresTls && sendsTokenInPlaintext(values)),
-    ownUserOnly: !requiresTls && !values.insecure,
     version: context.program.version,
     formatFloor: context.program.formatFloor,
   };
