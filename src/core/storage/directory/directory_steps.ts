@@ -40,6 +40,11 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
     return await files.lock(`${path}/lock`);
   } catch (error) {
     if (!(error instanceof LockedError)) throw error;
+    if (error.untestedFile !== undefined) {
+      const reason =
+        `a process in another container may still hold the lock "${error.untestedFile}"`;
+      throw new BadDataError(`Cannot use "${path}": ${reason}`, error.fix, { cause: error });
+    }
     const holder = error.holderPid === null ? "another process" : `process ${error.holderPid}`;
     const target = error.holderPid === null ? "the container or node that uses it" : holder;
     const fix = error.isOwn

@@ -385,7 +385,8 @@ const mappers: readonly (readonly [
   })],
   [BadDataError, { exit: ExitCode.badData }],
   [LockedError, (error) => {
-    const { holderPid } = error as LockedError;
+    const { holderPid, untestedFile, fix: ownFix } = error as LockedError;
+    if (untestedFile !== undefined) return { exit: ExitCode.badData, fix: ownFix };
     const holder = holderPid === null ? "another process" : `process ${holderPid}`;
     const fix = [
       `${holder} is using the data directory, and is probably a running node: choose another ` +

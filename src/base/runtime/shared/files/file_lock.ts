@@ -41,6 +41,9 @@
  * touched heartbeat file would not work, because it cannot distinguish a paused holder from a dead
  * one. On Windows, a named pipe replaces the socket, and detects a reused pid (lock_pipe.ts).
  *
+ * **A contender without flock** cannot test a holder in another container that uses flock. It treats
+ * that generation as held until the next boot, and its error names the file to delete.
+ *
  * **FUSE.** The holder locks the temporary name, and contenders test the generation's name. On many
  * FUSE mounts, two links of one file do not share their locks. The holder tests for that before it
  * writes its record, and then acts as if flock were unavailable.
@@ -244,7 +247,11 @@ class LockAttempt {
     const path = this.#generationPath(generation);
     try {
       const record = this.#readLockRecord(generation);
-      if (record?.released || !this.#isHeld(path, record)) return null;
+      if (record?.released) return null;
+      if (record !== null && this.#isUntestable(record)) {
+        return new LockedError(this.#path, null, { untestedFile: path });
+      }
+      if (!this.#isHeld(path, record)) return null;
       return new LockedError(this.#path, this.#visiblePid(record), {
         isOwn: this.#isHeldByThisProcess(path),
       });
@@ -272,12 +279,22 @@ class LockAttempt {
   }
 
   /** True if the holder is in another pid namespace and its socket was not found closed. */
-  #isHeldViaSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
-    const { identity, closedSocket } = this.#contender;
-    if (socket === null || bootId !== identity.bootId || pidNamespace === identity.pidNamespace) {
-      return false;
-    }
-    return socket !== closedSocket;
+  #isHeldViaSocket(record: LockRecord): boolean {
+    const { socket } = record;
+    return socket !== null && socket !== this.#contender.closedSocket &&
+      this.#isFromOtherContainer(record);
+  }
+
+  /** True if only flock could show whether the holder is running, and this process lacks it. */
+  #isUntestable(record: LockRecord): boolean {
+    return record.kernelLock && this.#contender.kernelLock === null &&
+      this.#isFromOtherContainer(record);
+  }
+
+  /** True if the record was written since the last boot, in another pid namespace. */
+  #isFromOtherContainer({ bootId, pidNamespace }: LockRecord): boolean {
+    const { identity } = this.#contender;
+    return bootId === identity.bootId && pidNamespace !== identity.pidNamespace;
   }
 
   /** Returns null if another process created the same or a higher generation. */

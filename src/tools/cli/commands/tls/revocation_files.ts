@@ -157,7 +157,8 @@ async function lockRevocationList(context: CommandContext, ca: string): Promise<
     try {
       return await files.lock(`${ca}/.revoked.lock`);
     } catch (error) {
-      if (!(error instanceof LockedError)) throw error;
+      // A lock that cannot be tested would outlast its process.
+      if (!(error instanceof LockedError) || error.untestedFile !== undefined) throw error;
       context.reportWaiting("the revocation list", "another raft tls revoke is writing it");
     }
     await sleep(clock, LOCK_RETRY_MS);

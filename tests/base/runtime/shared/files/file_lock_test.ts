@@ -1,8 +1,8 @@
 /** Tests the data directory lock with competing processes and with stale lock files. */
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
-import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
 import { test } from "node:test";
@@ -272,15 +272,18 @@ test(
   },
 );
 
-const noKernelLock = { skip: needsLinux("flock") };
+const noKernelLock = { skip: needsLinux() };
 
 test("lock uses a kernel lock on every runtime", noKernelLock, async () => {
   await withLockPath(async (files, path) => {
     const lock = await files.lock(path);
     assert.equal(parseLockRecord(await readFile(`${path}.1`, "utf8"))?.kernelLock, true);
-    assert.equal(spawnSync("flock", ["-n", `${path}.1`, "true"]).status, 1, "it is held");
+    // The kernel lists each lock with its holder and its file's inode.
+    const { ino } = await stat(`${path}.1`);
+    const entry = new RegExp(`FLOCK +ADVISORY +WRITE +${process.pid} \\w+:\\w+:${ino} `);
+    assert.match(await readFile("/proc/locks", "utf8"), entry);
     await lock.release();
-    assert.equal(spawnSync("flock", ["-n", `${path}.1`, "true"]).status, 0);
+    assert.doesNotMatch(await readFile("/proc/locks", "utf8"), entry);
   });
 });
 
@@ -295,6 +298,49 @@ test("lock trusts the kernel lock over the recorded pid", async () => {
     held = false;
     const lock: FileLock = await acquireFileLock(path, kernelLock);
     await lock.release();
+  });
+});
+
+test("lock counts an untestable kernel lock of another container as held", noProc, async () => {
+  await withLockPath(async (_files, path) => {
+    const untestedFile = `${path}.3`;
+    await writeFile(untestedFile, record({ pidNamespace: "pid:[1]", kernelLock: true }));
+    await assert.rejects(acquireFileLock(path, null), { code: "locked", untestedFile });
+    await rm(untestedFile);
+    await (await acquireFileLock(path, null)).release();
+  });
+});
+
+test(
+  "lock takes over an untestable kernel lock whose holder must have exited",
+  noProc,
+  async () => {
+    const foreign = { pidNamespace: "pid:[1]", kernelLock: true };
+    const texts = [
+      record({ ...foreign, bootId: "earlier" }),
+      record({ ...foreign, released: true }),
+      record({ kernelLock: true, startTime: "1" }),
+      "\0\0\0\0",
+    ];
+    for (const text of texts) {
+      await withLockPath(async (_files, path) => {
+        await writeFile(`${path}.3`, text);
+        await (await acquireFileLock(path, null)).release();
+      });
+    }
+  },
+);
+
+test("lock ignores a failed test of the kernel lock only for an unreadable record", async () => {
+  await withLockPath(async (_files, path) => {
+    const isHeld = (): never => {
+      throw Object.assign(new Error("flock has failed"), { code: "ENOLCK" });
+    };
+    const kernelLock: KernelLock = { hold: () => null, isHeld };
+    await writeFile(`${path}.3`, record({ bootId: "another host", kernelLock: true }));
+    await assert.rejects(acquireFileLock(path, kernelLock), { code: "ENOLCK" });
+    await writeFile(`${path}.3`, "");
+    await (await acquireFileLock(path, kernelLock)).release();
   });
 });
 
