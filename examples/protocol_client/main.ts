@@ -1,7 +1,7 @@
 /**
  * Writes a key and reads it back, without the `raft` package. Run it in a clone, after `npm ci`.
  *
- * Usage: npx tsx examples/protocol_client/main.ts HOST:PORT[,HOST:PORT...] KEY VALUE
+ * Usage: node examples/protocol_client/main.ts HOST:PORT[,HOST:PORT...] KEY VALUE
  */
 import process from "node:process";
 import { ProtocolClient } from "./client.ts";

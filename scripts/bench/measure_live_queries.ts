@@ -2,7 +2,7 @@
  * Measures the lateness of timers on an idle cluster, and then the delay and the CPU use of live
  * queries under load. Each of the three nodes is a process that runs this file with `--node`.
  *
- * To measure Node, run it with `node --import tsx`.
+ * To measure Node, run it with `node`.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";

@@ -2,7 +2,7 @@
  * Measures the CPU time of a typed state machine's commands, and of each slice of its snapshots and
  * restores. With --cluster, it measures the pauses of three real nodes during snapshots instead.
  *
- * To measure Node, run it with `node --import tsx`.
+ * To measure Node, run it with `node`.
  */
 import process from "node:process";
 import { defineStateMachine } from "../../mod.ts";

@@ -27,7 +27,7 @@ function secured(name: string, system: System, security: string): System {
 
 export const systems: readonly System[] = [
   raftSystem("raft"),
-  raftSystem("node", ["node", "--import", "tsx", cli]),
+  raftSystem("node", ["node", cli]),
   raftSystem("deno", [join(toolsPath, "deno"), "run", "-A", cli]),
   raftSystem("bun", [join(toolsPath, "bun"), cli]),
   secured("raft-secret", raftSystem("raft"), "with a cluster secret"),

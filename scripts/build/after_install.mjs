@@ -12,12 +12,12 @@ import process from "node:process";
 function run(script) {
   // Callers of `npm pack --silent` read the name of the archive from stdout.
   const stdio = ["ignore", "ignore", "inherit"];
-  const { status } = spawnSync(process.execPath, ["--import", "tsx", script], { stdio });
+  const { status } = spawnSync(process.execPath, [script], { stdio });
   if (status !== 0) process.exit(status ?? 1);
 }
 
 // The Containerfile installs the dependencies before it copies the source, and `--omit=dev`
 // installs no tools.
-if (existsSync("src") && existsSync("node_modules/tsx")) run("scripts/build/bundle.ts");
+if (existsSync("src") && existsSync("node_modules/esbuild")) run("scripts/build/bundle.ts");
 // npm sets this variable for an install in a clone that it will pack.
 if (process.env._PACOTE_NO_PREPARE_ !== undefined) run("scripts/build/package.ts");

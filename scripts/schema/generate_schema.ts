@@ -67,7 +67,12 @@ function generate(schema: Uint8Array): Map<string, string> {
     generated.set(`${CLASSES}/${name}`, header + adapt(sources[i]!));
     tags.push(...sources[i]!.match(/^export enum \w+_Which \{[^}]*\}\n/gm) ?? []);
   }
-  for (const [name, code] of [["layouts", printLayouts(request)], ["tags", tags.join("")]]) {
+  for (
+    const [name, code] of [["layouts", printLayouts(request)], [
+      "tags",
+      withoutEnums(tags.join("")),
+    ]]
+  ) {
     generated.set(`${PROGRAM}/${name}.ts`, header + fingerprintLine(root, code!) + code);
   }
   return generated;
@@ -75,12 +80,25 @@ function generate(schema: Uint8Array): Map<string, string> {
 
 /** Adapts the output of capnpc-ts 0.7.0 to capnp-ts 0.9.3 and our compiler options. */
 function adapt(source: string): string {
-  return source
+  return withoutEnums(source)
     .replace(/^\/\* tslint:disable \*\/\n\n\/\*\*[^]*?\*\/\n\n/, "")
+    .replace(/\): ([A-Z]\w+) \{ return (__S\.getUint16\([^;]*\));/g, "): $1 { return $2 as $1;")
     .replace(/\bcapnp\.U?[Ii]nt64\b/g, "bigint")
     .replace(/^(\s+)static readonly _capnp\b/gm, "$1static override readonly _capnp")
     .replace(/^(\s+)toString\(\)/gm, "$1override toString()")
     .replace(/from "\.\/(\w+)\.capnp\.js"/g, 'from "./$1.ts"');
+}
+
+/** Replaces each enum with an object and a type, because Node can only strip types. */
+function withoutEnums(source: string): string {
+  return source.replace(/^export enum (\w+) \{([^}]*)\}$/gm, (_, name: string, body: string) => {
+    const members = body.split(",").map((member, position) => {
+      const [key, value = position] = member.trim().split(" = ");
+      return `    ${key}: ${value},\n`;
+    });
+    return `export const ${name} = {\n${members.join("")}} as const;\n` +
+      `export type ${name} = (typeof ${name})[keyof typeof ${name}];`;
+  });
 }
 
 function main(): void {

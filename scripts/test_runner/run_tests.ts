@@ -50,7 +50,7 @@ function testCommand(run: TestRun, report: string): string[] {
       ];
     case "node":
       return [
-        ...["node", "--import", "./scripts/test_runner/node_without_hooks.mjs", "--import", "tsx"],
+        ...["node", "--import", "./scripts/test_runner/node_without_hooks.mjs"],
         ...["--test-reporter=spec", "--test-reporter-destination=stdout"],
         ...["--test-reporter=./scripts/test_runner/node_reporter.mjs"],
         ...[`--test-reporter-destination=${report}`, "./scripts/test_runner/run_together.ts"],

@@ -20,12 +20,14 @@ const documents = defineStateMachine({ texts: new Map<number, string>() })
 const FIRST_EXCESS_ID = 900_000;
 
 abstract class EntryWorkload implements Workload {
+  protected readonly cluster: SmallCluster;
   repeatShrink = null;
   readonly #countMax: number;
   #count = 0;
   #nextExcessId = FIRST_EXCESS_ID;
 
-  constructor(protected readonly cluster: SmallCluster) {
+  constructor(cluster: SmallCluster) {
+    this.cluster = cluster;
     // The advised disk has twice the size of the state, plus 128 MiB.
     const limit = (cluster.diskBytes / MIB - 128) / 2;
     this.#countMax = Math.floor(limit * cluster.prng.pick([0.8, 0.99]));

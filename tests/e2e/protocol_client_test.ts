@@ -31,16 +31,7 @@ function killingProxy(node: TestNode, key: string): Server {
 describeCluster({ name: "the protocol_client example", isPlain: true }, (clusterIt) => {
   clusterIt("runs on Node, and finds the leader through a follower", async (cluster) => {
     const { address } = cluster.others(await cluster.leader())[0]!;
-    // The generated code has enums, which Node cannot run without `tsx`.
-    const command = [
-      "node",
-      "--import",
-      "tsx",
-      "examples/protocol_client/main.ts",
-      address,
-      "a",
-      "hello",
-    ];
+    const command = ["node", "examples/protocol_client/main.ts", address, "a", "hello"];
     const { ended, output } = new OwnProcess({ command });
     assert.equal((await ended).code, 0, Buffer.concat(output.stderr).toString());
     assert.match(Buffer.concat(output.stdout).toString(), /^Wrote revision \d+\nRead hello\n$/);

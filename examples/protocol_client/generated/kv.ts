@@ -183,24 +183,25 @@ export class Command_RaiseRevision extends __S {
     setDespiteKeys(value: boolean): void { __S.setBit(0, value, this); }
     override toString(): string { return "Command_RaiseRevision_" + super.toString(); }
 }
-export enum Command_Which {
-    PUT = 0,
-    DELETE = 1,
-    DELETE_PREFIX = 2,
-    INCREMENT = 3,
-    PUT_EXPIRING = 4,
-    LEASE_GRANT = 5,
-    LEASE_KEEP_ALIVE = 6,
-    LEASE_REVOKE = 7,
-    TRANSACTION = 8,
-    COMPACT = 9,
-    KEEP_HISTORY = 10,
-    SET_ACCESS = 11,
-    SET_QUOTA = 12,
-    LEASE_GRANT_AS = 13,
-    RAISE_REVISION = 14,
-    DISCARD_HISTORY = 15
-}
+export const Command_Which = {
+    PUT: 0,
+    DELETE: 1,
+    DELETE_PREFIX: 2,
+    INCREMENT: 3,
+    PUT_EXPIRING: 4,
+    LEASE_GRANT: 5,
+    LEASE_KEEP_ALIVE: 6,
+    LEASE_REVOKE: 7,
+    TRANSACTION: 8,
+    COMPACT: 9,
+    KEEP_HISTORY: 10,
+    SET_ACCESS: 11,
+    SET_QUOTA: 12,
+    LEASE_GRANT_AS: 13,
+    RAISE_REVISION: 14,
+    DISCARD_HISTORY: 15,
+} as const;
+export type Command_Which = (typeof Command_Which)[keyof typeof Command_Which];
 export class Command extends __S {
     static readonly PUT = Command_Which.PUT;
     static readonly DELETE = Command_Which.DELETE;
@@ -372,16 +373,17 @@ export class Command extends __S {
     isDiscardHistory(): boolean { return __S.getUint16(2, this) === 15; }
     setDiscardHistory(): void { __S.setUint16(2, 15, this); }
     override toString(): string { return "Command_" + super.toString(); }
-    which(): Command_Which { return __S.getUint16(2, this); }
+    which(): Command_Which { return __S.getUint16(2, this) as Command_Which; }
 }
-export enum AccessRule_Permission {
-    READ,
-    WRITE
-}
+export const AccessRule_Permission = {
+    READ: 0,
+    WRITE: 1,
+} as const;
+export type AccessRule_Permission = (typeof AccessRule_Permission)[keyof typeof AccessRule_Permission];
 export class AccessRule extends __S {
     static readonly Permission = AccessRule_Permission;
     static override readonly _capnp = { displayName: "AccessRule", id: "ac1225b01ed0a0ae", size: new __O(8, 2) };
-    getMay(): AccessRule_Permission { return __S.getUint16(0, this); }
+    getMay(): AccessRule_Permission { return __S.getUint16(0, this) as AccessRule_Permission; }
     setMay(value: AccessRule_Permission): void { __S.setUint16(0, value, this); }
     getName(): string { return __S.getText(0, this); }
     setName(value: string): void { __S.setText(0, value, this); }
@@ -393,26 +395,28 @@ export class AccessRule extends __S {
     setPrefix(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
     override toString(): string { return "AccessRule_" + super.toString(); }
 }
-export enum Compare_Target {
-    VERSION,
-    CREATE_REVISION,
-    REVISION,
-    VALUE,
-    LEASE
-}
-export enum Compare_Relation {
-    EQUAL,
-    GREATER,
-    LESS,
-    NOT_EQUAL
-}
+export const Compare_Target = {
+    VERSION: 0,
+    CREATE_REVISION: 1,
+    REVISION: 2,
+    VALUE: 3,
+    LEASE: 4,
+} as const;
+export type Compare_Target = (typeof Compare_Target)[keyof typeof Compare_Target];
+export const Compare_Relation = {
+    EQUAL: 0,
+    GREATER: 1,
+    LESS: 2,
+    NOT_EQUAL: 3,
+} as const;
+export type Compare_Relation = (typeof Compare_Relation)[keyof typeof Compare_Relation];
 export class Compare extends __S {
     static readonly Target = Compare_Target;
     static readonly Relation = Compare_Relation;
     static override readonly _capnp = { displayName: "Compare", id: "e4925c54d82d4e09", size: new __O(16, 3) };
-    getTarget(): Compare_Target { return __S.getUint16(0, this); }
+    getTarget(): Compare_Target { return __S.getUint16(0, this) as Compare_Target; }
     setTarget(value: Compare_Target): void { __S.setUint16(0, value, this); }
-    getRelation(): Compare_Relation { return __S.getUint16(2, this); }
+    getRelation(): Compare_Relation { return __S.getUint16(2, this) as Compare_Relation; }
     setRelation(value: Compare_Relation): void { __S.setUint16(2, value, this); }
     getNumber(): bigint { return __S.getUint64(8, this); }
     setNumber(value: bigint): void { __S.setUint64(8, value, this); }
@@ -490,12 +494,13 @@ export class Operation_Branches extends __S {
     setElse(value: number): void { __S.setUint32(8, value, this); }
     override toString(): string { return "Operation_Branches_" + super.toString(); }
 }
-export enum Operation_Which {
-    RANGE = 0,
-    PUT = 1,
-    DELETE = 2,
-    TRANSACTION = 3
-}
+export const Operation_Which = {
+    RANGE: 0,
+    PUT: 1,
+    DELETE: 2,
+    TRANSACTION: 3,
+} as const;
+export type Operation_Which = (typeof Operation_Which)[keyof typeof Operation_Which];
 export class Operation extends __S {
     static readonly RANGE = Operation_Which.RANGE;
     static readonly PUT = Operation_Which.PUT;
@@ -582,15 +587,16 @@ export class Operation extends __S {
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "Operation_" + super.toString(); }
-    which(): Operation_Which { return __S.getUint16(0, this); }
+    which(): Operation_Which { return __S.getUint16(0, this) as Operation_Which; }
 }
-export enum Range_Order {
-    KEY,
-    VERSION,
-    CREATE_REVISION,
-    REVISION,
-    VALUE
-}
+export const Range_Order = {
+    KEY: 0,
+    VERSION: 1,
+    CREATE_REVISION: 2,
+    REVISION: 3,
+    VALUE: 4,
+} as const;
+export type Range_Order = (typeof Range_Order)[keyof typeof Range_Order];
 export class Range extends __S {
     static readonly Order = Range_Order;
     static override readonly _capnp = { displayName: "Range", id: "e1ddb707dd659508", size: new __O(48, 2) };
@@ -610,7 +616,7 @@ export class Range extends __S {
     setRevision(value: bigint): void { __S.setUint64(0, value, this); }
     getLimit(): number { return __S.getUint32(8, this); }
     setLimit(value: number): void { __S.setUint32(8, value, this); }
-    getOrderBy(): Range_Order { return __S.getUint16(12, this); }
+    getOrderBy(): Range_Order { return __S.getUint16(12, this) as Range_Order; }
     setOrderBy(value: Range_Order): void { __S.setUint16(12, value, this); }
     getDescending(): boolean { return __S.getBit(112, this); }
     setDescending(value: boolean): void { __S.setBit(112, value, this); }
@@ -630,13 +636,14 @@ export class Range extends __S {
     setWithCount(value: boolean): void { __S.setBit(115, value, this); }
     override toString(): string { return "Range_" + super.toString(); }
 }
-export enum Condition_Which {
-    NONE = 0,
-    REVISION = 1,
-    VALUE = 2,
-    ABSENT = 3,
-    PRESENT = 4
-}
+export const Condition_Which = {
+    NONE: 0,
+    REVISION: 1,
+    VALUE: 2,
+    ABSENT: 3,
+    PRESENT: 4,
+} as const;
+export type Condition_Which = (typeof Condition_Which)[keyof typeof Condition_Which];
 export class Condition extends __S {
     static readonly NONE = Condition_Which.NONE;
     static readonly REVISION = Condition_Which.REVISION;
@@ -679,7 +686,7 @@ export class Condition extends __S {
     isPresent(): boolean { return __S.getUint16(0, this) === 4; }
     setPresent(): void { __S.setUint16(0, 4, this); }
     override toString(): string { return "Condition_" + super.toString(); }
-    which(): Condition_Which { return __S.getUint16(0, this); }
+    which(): Condition_Which { return __S.getUint16(0, this) as Condition_Which; }
 }
 export class Query_Get extends __S {
     static override readonly _capnp = { displayName: "get", id: "bef20ed83aeaa73c", size: new __O(16, 2) };
@@ -769,18 +776,19 @@ export class Query_Copy extends __S {
     setRevision(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "Query_Copy_" + super.toString(); }
 }
-export enum Query_Which {
-    GET = 0,
-    LIST = 1,
-    LEASE = 2,
-    LEASES = 3,
-    RANGE = 4,
-    TRANSACTION = 5,
-    HISTORY = 6,
-    ACCESS = 7,
-    QUOTA = 8,
-    COPY = 9
-}
+export const Query_Which = {
+    GET: 0,
+    LIST: 1,
+    LEASE: 2,
+    LEASES: 3,
+    RANGE: 4,
+    TRANSACTION: 5,
+    HISTORY: 6,
+    ACCESS: 7,
+    QUOTA: 8,
+    COPY: 9,
+} as const;
+export type Query_Which = (typeof Query_Which)[keyof typeof Query_Which];
 export class Query extends __S {
     static readonly GET = Query_Which.GET;
     static readonly LIST = Query_Which.LIST;
@@ -879,7 +887,7 @@ export class Query extends __S {
     isCopy(): boolean { return __S.getUint16(0, this) === 9; }
     setCopy(): void { __S.setUint16(0, 9, this); }
     override toString(): string { return "Query_" + super.toString(); }
-    which(): Query_Which { return __S.getUint16(0, this); }
+    which(): Query_Which { return __S.getUint16(0, this) as Query_Which; }
 }
 export class Watch extends __S {
     static override readonly _capnp = { displayName: "Watch", id: "b68bd99e2e84774f", size: new __O(16, 2) };
@@ -951,15 +959,16 @@ export class Entry extends __S {
     setValue(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
     override toString(): string { return "Entry_" + super.toString(); }
 }
-export enum Change_Op {
-    PUT,
-    DELETE,
-    EXPIRE
-}
+export const Change_Op = {
+    PUT: 0,
+    DELETE: 1,
+    EXPIRE: 2,
+} as const;
+export type Change_Op = (typeof Change_Op)[keyof typeof Change_Op];
 export class Change extends __S {
     static readonly Op = Change_Op;
     static override readonly _capnp = { displayName: "Change", id: "8346898fe5f37d0b", size: new __O(8, 2) };
-    getOp(): Change_Op { return __S.getUint16(0, this); }
+    getOp(): Change_Op { return __S.getUint16(0, this) as Change_Op; }
     setOp(value: Change_Op): void { __S.setUint16(0, value, this); }
     adoptEntry(value: capnp.Orphan<Entry>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownEntry(): capnp.Orphan<Entry> { return __S.disown(this.getEntry()); }
@@ -1027,12 +1036,13 @@ export class OperationResult_Transaction extends __S {
     setSteps(value: number): void { __S.setUint32(0, value, this); }
     override toString(): string { return "OperationResult_Transaction_" + super.toString(); }
 }
-export enum OperationResult_Which {
-    RANGE = 0,
-    PUT = 1,
-    DELETE = 2,
-    TRANSACTION = 3
-}
+export const OperationResult_Which = {
+    RANGE: 0,
+    PUT: 1,
+    DELETE: 2,
+    TRANSACTION: 3,
+} as const;
+export type OperationResult_Which = (typeof OperationResult_Which)[keyof typeof OperationResult_Which];
 export class OperationResult extends __S {
     static readonly RANGE = OperationResult_Which.RANGE;
     static readonly PUT = OperationResult_Which.PUT;
@@ -1080,7 +1090,7 @@ export class OperationResult extends __S {
     isTransaction(): boolean { return __S.getUint16(10, this) === 3; }
     setTransaction(): void { __S.setUint16(10, 3, this); }
     override toString(): string { return "OperationResult_" + super.toString(); }
-    which(): OperationResult_Which { return __S.getUint16(10, this); }
+    which(): OperationResult_Which { return __S.getUint16(10, this) as OperationResult_Which; }
 }
 export class History extends __S {
     static override readonly _capnp = { displayName: "History", id: "f3d114d4f4a69078", size: new __O(40, 0) };
@@ -1316,29 +1326,30 @@ export class Result_LeaseIdTaken extends __S {
     setEtcdIdHigh(value: number): void { __S.setUint32(20, value, this); }
     override toString(): string { return "Result_LeaseIdTaken_" + super.toString(); }
 }
-export enum Result_Which {
-    PUT = 0,
-    DELETE = 1,
-    INCREMENT = 2,
-    CONDITION_FAILED = 3,
-    INVALID = 4,
-    GET = 5,
-    LIST = 6,
-    LEASE = 7,
-    LEASES = 8,
-    LEASE_NOT_FOUND = 9,
-    RANGE = 10,
-    TRANSACTION = 11,
-    HISTORY = 12,
-    COMPACTED = 13,
-    FUTURE_REVISION = 14,
-    KEY_NOT_FOUND = 15,
-    CHANGES = 16,
-    ACCESS = 17,
-    QUOTA = 18,
-    LEASE_ID_TAKEN = 19,
-    COPY = 20
-}
+export const Result_Which = {
+    PUT: 0,
+    DELETE: 1,
+    INCREMENT: 2,
+    CONDITION_FAILED: 3,
+    INVALID: 4,
+    GET: 5,
+    LIST: 6,
+    LEASE: 7,
+    LEASES: 8,
+    LEASE_NOT_FOUND: 9,
+    RANGE: 10,
+    TRANSACTION: 11,
+    HISTORY: 12,
+    COMPACTED: 13,
+    FUTURE_REVISION: 14,
+    KEY_NOT_FOUND: 15,
+    CHANGES: 16,
+    ACCESS: 17,
+    QUOTA: 18,
+    LEASE_ID_TAKEN: 19,
+    COPY: 20,
+} as const;
+export type Result_Which = (typeof Result_Which)[keyof typeof Result_Which];
 export class Result extends __S {
     static readonly PUT = Result_Which.PUT;
     static readonly DELETE = Result_Which.DELETE;
@@ -1614,7 +1625,7 @@ export class Result extends __S {
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "Result_" + super.toString(); }
-    which(): Result_Which { return __S.getUint16(10, this); }
+    which(): Result_Which { return __S.getUint16(10, this) as Result_Which; }
 }
 Command_Transaction._Compares = capnp.CompositeList(Compare);
 Command_Transaction._Operations = capnp.CompositeList(Operation);

@@ -3,25 +3,26 @@ import * as capnp from "capnp-ts";
 import { ObjectSize as __O, Struct as __S } from 'capnp-ts';
 import { Identity, Recovery, RecoveryEvent, Newcomer, CodeRun, Member, MemberId, HardState, Configuration, Revocation, SnapshotHeader } from "./storage.ts";
 export const _capnpFileId = "cf8ae336715091fe";
-export enum PeerMessage_Which {
-    HELLO = 0,
-    HELLO_REPLY = 1,
-    REQUEST_VOTE_REQUEST = 2,
-    REQUEST_VOTE_RESPONSE = 3,
-    APPEND_ENTRIES_REQUEST = 4,
-    APPEND_ENTRIES_RESPONSE = 5,
-    READ_INDEX_REQUEST = 6,
-    READ_INDEX_RESPONSE = 7,
-    TIMEOUT_NOW = 8,
-    INSTALL_SNAPSHOT_REQUEST = 9,
-    INSTALL_SNAPSHOT_RESPONSE = 10,
-    STATE_HASH = 11,
-    SIGN_OF_LIFE = 12,
-    STUCK = 13,
-    RULES_NOTICE = 14,
-    WALL_CLOCK = 15,
-    LEADER_RECORD = 16
-}
+export const PeerMessage_Which = {
+    HELLO: 0,
+    HELLO_REPLY: 1,
+    REQUEST_VOTE_REQUEST: 2,
+    REQUEST_VOTE_RESPONSE: 3,
+    APPEND_ENTRIES_REQUEST: 4,
+    APPEND_ENTRIES_RESPONSE: 5,
+    READ_INDEX_REQUEST: 6,
+    READ_INDEX_RESPONSE: 7,
+    TIMEOUT_NOW: 8,
+    INSTALL_SNAPSHOT_REQUEST: 9,
+    INSTALL_SNAPSHOT_RESPONSE: 10,
+    STATE_HASH: 11,
+    SIGN_OF_LIFE: 12,
+    STUCK: 13,
+    RULES_NOTICE: 14,
+    WALL_CLOCK: 15,
+    LEADER_RECORD: 16,
+} as const;
+export type PeerMessage_Which = (typeof PeerMessage_Which)[keyof typeof PeerMessage_Which];
 export class PeerMessage extends __S {
     static readonly HELLO = PeerMessage_Which.HELLO;
     static readonly HELLO_REPLY = PeerMessage_Which.HELLO_REPLY;
@@ -352,7 +353,7 @@ export class PeerMessage extends __S {
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "PeerMessage_" + super.toString(); }
-    which(): PeerMessage_Which { return __S.getUint16(4, this); }
+    which(): PeerMessage_Which { return __S.getUint16(4, this) as PeerMessage_Which; }
 }
 export class Hello extends __S {
     static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 11) };
@@ -365,7 +366,7 @@ export class Hello extends __S {
     setProtocolMin(value: number): void { __S.setUint16(8, value, this); }
     getProtocolMax(): number { return __S.getUint16(10, this); }
     setProtocolMax(value: number): void { __S.setUint16(10, value, this); }
-    getRole(): Role { return __S.getUint16(12, this); }
+    getRole(): Role { return __S.getUint16(12, this) as Role; }
     setRole(value: Role): void { __S.setUint16(12, value, this); }
     adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getClusterId()); }
@@ -393,9 +394,9 @@ export class Hello extends __S {
     setFormatMax(value: number): void { __S.setUint16(14, value, this); }
     getHoldsFormat(): boolean { return __S.getBit(320, this); }
     setHoldsFormat(value: boolean): void { __S.setBit(320, value, this); }
-    getForwarding(): Forwarding { return __S.getUint16(42, this); }
+    getForwarding(): Forwarding { return __S.getUint16(42, this) as Forwarding; }
     setForwarding(value: Forwarding): void { __S.setUint16(42, value, this); }
-    getCaller(): CallerRole { return __S.getUint16(44, this); }
+    getCaller(): CallerRole { return __S.getUint16(44, this) as CallerRole; }
     setCaller(value: CallerRole): void { __S.setUint16(44, value, this); }
     getCallerName(): string { return __S.getText(4, this); }
     setCallerName(value: string): void { __S.setText(4, value, this); }
@@ -493,26 +494,29 @@ export class ClonePair extends __S {
     setIsOutdated(value: boolean): void { __S.setBit(1, value, this); }
     override toString(): string { return "ClonePair_" + super.toString(); }
 }
-export enum CallerRole {
-    NOBODY,
-    NO_ROLE,
-    READER,
-    WRITER,
-    OPERATOR
-}
-export enum Forwarding {
-    NONE,
-    WANTED,
-    DONE
-}
-export enum Role {
-    PEER,
-    CLIENT,
-    BULK
-}
+export const CallerRole = {
+    NOBODY: 0,
+    NO_ROLE: 1,
+    READER: 2,
+    WRITER: 3,
+    OPERATOR: 4,
+} as const;
+export type CallerRole = (typeof CallerRole)[keyof typeof CallerRole];
+export const Forwarding = {
+    NONE: 0,
+    WANTED: 1,
+    DONE: 2,
+} as const;
+export type Forwarding = (typeof Forwarding)[keyof typeof Forwarding];
+export const Role = {
+    PEER: 0,
+    CLIENT: 1,
+    BULK: 2,
+} as const;
+export type Role = (typeof Role)[keyof typeof Role];
 export class HelloReply extends __S {
     static override readonly _capnp = { displayName: "HelloReply", id: "dc8aa73ce05efd0c", size: new __O(40, 13) };
-    getRefusal(): Refusal { return __S.getUint16(0, this); }
+    getRefusal(): Refusal { return __S.getUint16(0, this) as Refusal; }
     setRefusal(value: Refusal): void { __S.setUint16(0, value, this); }
     getProtocol(): number { return __S.getUint16(2, this); }
     setProtocol(value: number): void { __S.setUint16(2, value, this); }
@@ -582,30 +586,32 @@ export class HelloReply extends __S {
     setCloneAck(value: ClonePair): void { __S.copyFrom(value, __S.getPointer(11, this)); }
     getReasonCode(): string { return __S.getText(12, this); }
     setReasonCode(value: string): void { __S.setText(12, value, this); }
-    getRemoval(): Removal { return __S.getUint16(36, this); }
+    getRemoval(): Removal { return __S.getUint16(36, this) as Removal; }
     setRemoval(value: Removal): void { __S.setUint16(36, value, this); }
     getMachineKind(): number { return __S.getUint16(38, this); }
     setMachineKind(value: number): void { __S.setUint16(38, value, this); }
     override toString(): string { return "HelloReply_" + super.toString(); }
 }
-export enum Removal {
-    UNKNOWN,
-    AUTOMATIC,
-    OPERATOR
-}
-export enum Refusal {
-    NONE,
-    WRONG_CLUSTER,
-    WRONG_INSTANCE,
-    WRONG_NODE,
-    UNKNOWN_MEMBER,
-    NO_COMMON_VERSION,
-    TOO_MANY_CONNECTIONS,
-    NOT_READY,
-    REMOVED_MEMBER,
-    FORMER_CLUSTER,
-    WRONG_CERTIFICATE
-}
+export const Removal = {
+    UNKNOWN: 0,
+    AUTOMATIC: 1,
+    OPERATOR: 2,
+} as const;
+export type Removal = (typeof Removal)[keyof typeof Removal];
+export const Refusal = {
+    NONE: 0,
+    WRONG_CLUSTER: 1,
+    WRONG_INSTANCE: 2,
+    WRONG_NODE: 3,
+    UNKNOWN_MEMBER: 4,
+    NO_COMMON_VERSION: 5,
+    TOO_MANY_CONNECTIONS: 6,
+    NOT_READY: 7,
+    REMOVED_MEMBER: 8,
+    FORMER_CLUSTER: 9,
+    WRONG_CERTIFICATE: 10,
+} as const;
+export type Refusal = (typeof Refusal)[keyof typeof Refusal];
 export class RequestVoteRequest extends __S {
     static override readonly _capnp = { displayName: "RequestVoteRequest", id: "bb59520c26c0fc17", size: new __O(24, 0) };
     getLastLogIndex(): bigint { return __S.getUint64(0, this); }
@@ -672,10 +678,11 @@ export class AppendEntriesResponse_Rejected extends __S {
     setHintTerm(value: bigint): void { __S.setUint64(32, value, this); }
     override toString(): string { return "AppendEntriesResponse_Rejected_" + super.toString(); }
 }
-export enum AppendEntriesResponse_Which {
-    ACCEPTED = 0,
-    REJECTED = 1
-}
+export const AppendEntriesResponse_Which = {
+    ACCEPTED: 0,
+    REJECTED: 1,
+} as const;
+export type AppendEntriesResponse_Which = (typeof AppendEntriesResponse_Which)[keyof typeof AppendEntriesResponse_Which];
 export class AppendEntriesResponse extends __S {
     static readonly ACCEPTED = AppendEntriesResponse_Which.ACCEPTED;
     static readonly REJECTED = AppendEntriesResponse_Which.REJECTED;
@@ -709,7 +716,7 @@ export class AppendEntriesResponse extends __S {
     getStorageFull(): boolean { return __S.getBit(320, this); }
     setStorageFull(value: boolean): void { __S.setBit(320, value, this); }
     override toString(): string { return "AppendEntriesResponse_" + super.toString(); }
-    which(): AppendEntriesResponse_Which { return __S.getUint16(16, this); }
+    which(): AppendEntriesResponse_Which { return __S.getUint16(16, this) as AppendEntriesResponse_Which; }
 }
 export class ReadIndexRequest extends __S {
     static override readonly _capnp = { displayName: "ReadIndexRequest", id: "f793151605b506a1", size: new __O(8, 0) };
@@ -717,10 +724,11 @@ export class ReadIndexRequest extends __S {
     setReadId(value: bigint): void { __S.setUint64(0, value, this); }
     override toString(): string { return "ReadIndexRequest_" + super.toString(); }
 }
-export enum ReadIndexResponse_Which {
-    UNAVAILABLE = 0,
-    READ_INDEX = 1
-}
+export const ReadIndexResponse_Which = {
+    UNAVAILABLE: 0,
+    READ_INDEX: 1,
+} as const;
+export type ReadIndexResponse_Which = (typeof ReadIndexResponse_Which)[keyof typeof ReadIndexResponse_Which];
 export class ReadIndexResponse extends __S {
     static readonly UNAVAILABLE = ReadIndexResponse_Which.UNAVAILABLE;
     static readonly READ_INDEX = ReadIndexResponse_Which.READ_INDEX;
@@ -739,7 +747,7 @@ export class ReadIndexResponse extends __S {
         __S.setUint64(16, value, this);
     }
     override toString(): string { return "ReadIndexResponse_" + super.toString(); }
-    which(): ReadIndexResponse_Which { return __S.getUint16(8, this); }
+    which(): ReadIndexResponse_Which { return __S.getUint16(8, this) as ReadIndexResponse_Which; }
 }
 export class InstallSnapshotRequest extends __S {
     static override readonly _capnp = { displayName: "InstallSnapshotRequest", id: "e903e3e5c4537885", size: new __O(40, 2) };
@@ -783,15 +791,16 @@ export class InstallSnapshotResponse extends __S {
     setStoredBytes(value: bigint): void { __S.setUint64(8, value, this); }
     getSession(): number { return __S.getUint32(16, this); }
     setSession(value: number): void { __S.setUint32(16, value, this); }
-    getStatus(): SnapshotStatus { return __S.getUint16(20, this); }
+    getStatus(): SnapshotStatus { return __S.getUint16(20, this) as SnapshotStatus; }
     setStatus(value: SnapshotStatus): void { __S.setUint16(20, value, this); }
     override toString(): string { return "InstallSnapshotResponse_" + super.toString(); }
 }
-export enum SnapshotStatus {
-    RECEIVING,
-    INSTALLED,
-    REFUSED
-}
+export const SnapshotStatus = {
+    RECEIVING: 0,
+    INSTALLED: 1,
+    REFUSED: 2,
+} as const;
+export type SnapshotStatus = (typeof SnapshotStatus)[keyof typeof SnapshotStatus];
 export class StateHash extends __S {
     static override readonly _capnp = { displayName: "StateHash", id: "cd911b5c40d5b421", size: new __O(40, 0) };
     getIndex(): bigint { return __S.getUint64(0, this); }

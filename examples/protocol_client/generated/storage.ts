@@ -117,7 +117,7 @@ export class Identity extends __S {
 }
 export class Recovery extends __S {
     static override readonly _capnp = { displayName: "Recovery", id: "b0dac550ac4384b0", size: new __O(48, 2) };
-    getEvent(): RecoveryEvent { return __S.getUint16(0, this); }
+    getEvent(): RecoveryEvent { return __S.getUint16(0, this) as RecoveryEvent; }
     setEvent(value: RecoveryEvent): void { __S.setUint16(0, value, this); }
     adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownClusterId(): capnp.Orphan<capnp.Data> { return __S.disown(this.getClusterId()); }
@@ -145,11 +145,12 @@ export class Recovery extends __S {
     setLostToMs(value: bigint): void { __S.setUint64(40, value, this); }
     override toString(): string { return "Recovery_" + super.toString(); }
 }
-export enum RecoveryEvent {
-    RECOVERED,
-    RESTORED,
-    RETIRED
-}
+export const RecoveryEvent = {
+    RECOVERED: 0,
+    RESTORED: 1,
+    RETIRED: 2,
+} as const;
+export type RecoveryEvent = (typeof RecoveryEvent)[keyof typeof RecoveryEvent];
 export class Newcomer extends __S {
     static override readonly _capnp = { displayName: "Newcomer", id: "9b685ebe65d1002c", size: new __O(8, 3) };
     static _Founders: capnp.ListCtor<Member>;

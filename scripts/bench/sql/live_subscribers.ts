@@ -89,13 +89,20 @@ async function untilSqliteIsIdle({ process: { pid } }: TestNode): Promise<void> 
 }
 
 class Writer {
+  readonly cluster: SqlCluster;
+  readonly tracker: TaskTracker;
+  readonly nodes: { readonly leader: TestNode; readonly server: TestNode };
   #lastTime = 0;
 
   constructor(
-    readonly cluster: SqlCluster,
-    readonly tracker: TaskTracker,
-    readonly nodes: { readonly leader: TestNode; readonly server: TestNode },
-  ) {}
+    cluster: SqlCluster,
+    tracker: TaskTracker,
+    nodes: { readonly leader: TestNode; readonly server: TestNode },
+  ) {
+    this.cluster = cluster;
+    this.tracker = tracker;
+    this.nodes = nodes;
+  }
 
   async send(perSecond: number, seconds: number): Promise<{ figures: object; commits: Commit[] }> {
     const { cluster, tracker, nodes: { leader, server } } = this;

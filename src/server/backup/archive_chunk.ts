@@ -114,8 +114,11 @@ function hasDatedRecord(records: Uint8Array): boolean {
 
 /** The chunk may be intact, so a restore must not treat it as a hole. */
 class UnreadChunkError extends BadDataError {
-  constructor(file: string, readonly problem: string, fix: readonly Words[]) {
+  readonly problem: string;
+
+  constructor(file: string, problem: string, fix: readonly Words[]) {
     super(`Cannot read the chunk ${file}: ${problem}`, fix);
+    this.problem = problem;
   }
 }
 

@@ -23,6 +23,8 @@ const UNSYNCED_CHANGE_AGE_MS_MAX = 300_000;
 const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
 
 export class DamageAlarm {
+  readonly directory: DataDirectory;
+  readonly clock: Clock;
   /** On the monotonic clock. It is infinite while the node serves SQL. */
   servedUntilMs = -Infinity;
   readonly record = {
@@ -41,7 +43,10 @@ export class DamageAlarm {
   /** On the monotonic clock. */
   #savedAtMs = -Infinity;
 
-  constructor(readonly directory: DataDirectory, readonly clock: Clock) {}
+  constructor(directory: DataDirectory, clock: Clock) {
+    this.directory = directory;
+    this.clock = clock;
+  }
 
   get notes(): readonly Note[] {
     const { from, to } = this.record;

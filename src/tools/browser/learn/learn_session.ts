@@ -10,6 +10,8 @@ import type { Tape } from "./tape.ts";
 import type { Action, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 
 export class LearnSession {
+  readonly lesson: Lesson;
+  readonly tape: Tape;
   facts: WorldFacts;
   isPlaying = false;
   /** True if the goal has been reached at any time. Rewinding does not reset it. */
@@ -27,7 +29,9 @@ export class LearnSession {
   /** The elapsed time below one millisecond, which the simulation cannot represent. */
   #fractionMs = 0;
 
-  constructor(readonly lesson: Lesson, readonly tape: Tape) {
+  constructor(lesson: Lesson, tape: Tape) {
+    this.lesson = lesson;
+    this.tape = tape;
     const { nowMs } = tape;
     // A shared link can point to the middle of a recording, but the time bar marks all events.
     tape.seek(tape.endMs);

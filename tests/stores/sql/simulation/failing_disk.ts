@@ -14,9 +14,13 @@ const sqlPathOf = ({ dataPath }: SimulatedNode, name: string): string =>
 
 /** Its faults last until the node's process ends, or the simulation's faults end. */
 export class FailingDisk {
+  readonly node: SimulatedNode;
+  readonly context: SubjectContext;
   readonly #runtime;
 
-  constructor(readonly node: SimulatedNode, readonly context: SubjectContext) {
+  constructor(node: SimulatedNode, context: SubjectContext) {
+    this.node = node;
+    this.context = context;
     this.#runtime = node.machine.runtime!;
   }
 

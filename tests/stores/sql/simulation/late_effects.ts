@@ -10,9 +10,12 @@ import { NO_EPOCH, readStamp } from "../../../../src/stores/sql/protocol/stamp.t
 
 /** One instance serves one start of a node. */
 export class LateEffects {
+  readonly strikes: (oneIn: number) => boolean;
   #lateProposals: Promise<unknown> = Promise.resolve();
 
-  constructor(readonly strikes: (oneIn: number) => boolean) {}
+  constructor(strikes: (oneIn: number) => boolean) {
+    this.strikes = strikes;
+  }
 
   /**
    * A real log keeps the order of proposals. Only the void change of a question relies on that, so

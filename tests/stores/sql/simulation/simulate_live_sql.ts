@@ -123,6 +123,8 @@ function importOf(number: number): Uint8Array {
 }
 
 class Subscribers implements Workload {
+  readonly options: WorkloadOptions;
+  readonly versions: Versions;
   calledCount = 0;
   answeredCount = 0;
   stopping = false;
@@ -132,7 +134,9 @@ class Subscribers implements Workload {
   readonly #seen = new Map<string, number>();
   readonly #prober: Worker;
 
-  constructor(readonly options: WorkloadOptions, readonly versions: Versions) {
+  constructor(options: WorkloadOptions, versions: Versions) {
+    this.options = options;
+    this.versions = versions;
     this.#prober = spawnWorker("prober", options);
     this.#keepWriting(spawnWorker("writer", options)).catch(options.found);
     for (let number = 0; number < 6; number += 1) {

@@ -215,6 +215,9 @@ type Script = readonly (readonly string[])[];
 
 /** Each client keeps its stream until a script closes it, as a driver keeps its connection. */
 class ListClients implements Workload {
+  readonly options: WorkloadOptions;
+  readonly transports: Transports;
+  readonly sizes: { pagesMax: number; slowMs: number; quiet: QuietPhase | undefined };
   calledCount = 0;
   answeredCount = 0;
   stopping = false;
@@ -226,10 +229,13 @@ class ListClients implements Workload {
   readonly #prober: Worker;
 
   constructor(
-    readonly options: WorkloadOptions,
-    readonly transports: Transports,
-    readonly sizes: { pagesMax: number; slowMs: number; quiet: QuietPhase | undefined },
+    options: WorkloadOptions,
+    transports: Transports,
+    sizes: { pagesMax: number; slowMs: number; quiet: QuietPhase | undefined },
   ) {
+    this.options = options;
+    this.transports = transports;
+    this.sizes = sizes;
     this.#prober = spawnWorker("sql-prober", options);
     for (let number = 1; number <= options.clientCount; number += 1) {
       this.#work(spawnWorker(`sql-client-${number}`, options), number).catch(options.found);

@@ -112,13 +112,18 @@ function importSubject(variant: Variant, found: (error: unknown) => void): Simul
 }
 
 class ImportChecker {
+  readonly markedPages: number[];
+  readonly found: (error: unknown) => void;
   /** Whether each file was imported, as reported to its client. Unknown outcomes are missing. */
   readonly reported = new Map<number, boolean>();
   readonly #importedFiles = new Set<number>();
   /** By the id of the change: the version that it replaces, and the number of its applied parts. */
   readonly #changes = new Map<number, { version: number; parts: number }>();
 
-  constructor(readonly markedPages: number[], readonly found: (error: unknown) => void) {}
+  constructor(markedPages: number[], found: (error: unknown) => void) {
+    this.markedPages = markedPages;
+    this.found = found;
+  }
 
   applied({ changeId, version, part, pageCount }: PartHeader, files: PageFiles): void {
     const change = this.#changes.get(changeId) ?? { version, parts: 0 };
@@ -149,6 +154,10 @@ class ImportChecker {
 }
 
 class Importers implements Workload {
+  readonly options: WorkloadOptions;
+  readonly checker: ImportChecker;
+  readonly context: SubjectContext;
+  readonly variant: Variant;
   calledCount = 0;
   answeredCount = 0;
   stopping = false;
@@ -157,11 +166,15 @@ class Importers implements Workload {
   readonly #prober: Worker;
 
   constructor(
-    readonly options: WorkloadOptions,
-    readonly checker: ImportChecker,
-    readonly context: SubjectContext,
-    readonly variant: Variant,
+    options: WorkloadOptions,
+    checker: ImportChecker,
+    context: SubjectContext,
+    variant: Variant,
   ) {
+    this.options = options;
+    this.checker = checker;
+    this.context = context;
+    this.variant = variant;
     const { calmness } = variant;
     this.#prober = spawnWorker("prober", options);
     Promise.all([

@@ -85,6 +85,7 @@ interface Leader {
 }
 
 class LeaseProbes {
+  readonly found: (error: unknown) => void;
   /** The latest service of each node, by the node's id. */
   readonly #leaders = new Map<number, Leader>();
   /** The length of the longest list that a node has applied, and can therefore show to a client. */
@@ -92,7 +93,9 @@ class LeaseProbes {
   /** Far above the numbers that the client inserts. */
   #lastNumber = 1_000_000;
 
-  constructor(readonly found: (error: unknown) => void) {}
+  constructor(found: (error: unknown) => void) {
+    this.found = found;
+  }
 
   /** The new leader writes at once, while the previous one may still consider itself the leader. */
   addLeader(id: number, leader: Leader): void {

@@ -91,6 +91,10 @@ interface Stream {
  * each page: the number of its newest frame, or 0. On a follower, the node writes SQLite's format.
  */
 class Database {
+  readonly file: File;
+  readonly wal: File;
+  readonly index: File;
+  private pageCount: number;
   position = { commits: 0, frames: 0, salt: 0 };
   isOnFollower = false;
   /** The read-only transactions, each with the number of frames at its start. */
@@ -101,11 +105,16 @@ class Database {
   #checksum: WalChecksum = [0, 0];
 
   constructor(
-    readonly file: File,
-    readonly wal: File,
-    readonly index: File,
-    private pageCount: number,
-  ) {}
+    file: File,
+    wal: File,
+    index: File,
+    pageCount: number,
+  ) {
+    this.file = file;
+    this.wal = wal;
+    this.index = index;
+    this.pageCount = pageCount;
+  }
 
   page(number: number): Uint8Array {
     const bytes = new Uint8Array(PAGE_BYTES);
@@ -246,13 +255,16 @@ class Database {
 }
 
 export class StandIn {
+  readonly runtime: Pick<Runtime, "clock" | "files" | "random">;
   readonly processes = new Set<SqlProcess>();
   losesWrite: LosesWrite = () => false;
   /** If it is set, the last process also closes the files, so that a removed WAL frees its space. */
   planUpdate: PlanUpdate | null = null;
   #database: Promise<Database> | null = null;
 
-  constructor(readonly runtime: Pick<Runtime, "clock" | "files" | "random">) {}
+  constructor(runtime: Pick<Runtime, "clock" | "files" | "random">) {
+    this.runtime = runtime;
+  }
 
   readonly start: StartSqlProcess = (path, listener) => {
     const { clock } = this.runtime;
