@@ -77,7 +77,7 @@ const rules: Rule[] = [
     check: checkNewBuiltins,
     brokenBy: {
       path: "src/a.ts",
-      text: "new Map().getOrInsert(1, 2);\nnew Map().values().map(f);\n",
+      text: "Math.sumPrecise([1]);\nnew Map().values().map(f);\n",
     },
   },
   {

@@ -16,8 +16,8 @@ import { Connection, fromFlatBytes, RetryableError, toFlatBytes } from "./connec
 
 const PROTOCOL_VERSION = 13;
 const RETRY_DELAY_MS = 100;
-const RETRYABLE_REFUSALS = [Refusal.NOT_READY, Refusal.TOO_MANY_CONNECTIONS];
-const RETRYABLE_CODES = [
+const RETRYABLE_REFUSALS: Refusal[] = [Refusal.NOT_READY, Refusal.TOO_MANY_CONNECTIONS];
+const RETRYABLE_CODES: ErrorCode[] = [
   ErrorCode.NOT_LEADER,
   ErrorCode.LEADERSHIP_LOST,
   ErrorCode.NO_QUORUM,

@@ -93,8 +93,6 @@ const common = {
   absWorkingDir: root,
   bundle: true,
   platform: "node",
-  // The package also runs on older versions of Deno and Bun.
-  target: "es2024",
   metafile: true,
   alias: {
     // This leaves out the RPC code, which is unused.
@@ -157,7 +155,7 @@ async function buildCommonJs(): Promise<void> {
   for (const file of output) {
     if (file.type !== "chunk") continue;
     // Keep names for stack traces. Keep lines short, because Node prints the line that throws.
-    const options = { minify: true, keepNames: true, lineLimit: 500, target: common.target };
+    const options = { minify: true, keepNames: true, lineLimit: 500 };
     const { code } = await transform(file.code, { ...options, format: "cjs" });
     writeFileSync(join(commonJs, file.fileName), code);
   }

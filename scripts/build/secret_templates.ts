@@ -6,7 +6,6 @@
  */
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { toHex } from "../../src/base/runtime/hex.ts";
 import { readPrivateKey } from "../../src/base/runtime/shared/tls/private_key.ts";
 import { SECRET_CA_PREFIX } from "../../src/base/secret_names.ts";
 import { SECRET_ID_DIGITS } from "../../src/core/transport/cluster_secret.ts";
@@ -27,11 +26,11 @@ const SAMPLE_ID = "#".repeat(SECRET_ID_DIGITS);
 const SIGNED_PART = /^.{8}(.{8}a0030201020210).{32}(.*)300a06082a8648ce3d04030203/;
 
 function templateOf(certificate: Certificate, issuer: Certificate): string | null {
-  const parts = SIGNED_PART.exec(toHex(new X509Certificate(certificate.pem).raw));
+  const parts = SIGNED_PART.exec(new X509Certificate(certificate.pem).raw.toHex());
   if (parts === null) return null;
   return `${parts[1]}40{serial}${parts[2]}`
-    .replaceAll(toHex(SAMPLE_ID), "{secretId}")
-    .replace(toHex(certificate.publicKey), "{publicKey}")
+    .replaceAll(new TextEncoder().encode(SAMPLE_ID).toHex(), "{secretId}")
+    .replace(certificate.publicKey.toHex(), "{publicKey}")
     .replaceAll(issuer.keyId!, "{issuerKeyId}")
     .replace(certificate.keyId!, "{holderKeyId}");
 }

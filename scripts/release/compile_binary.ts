@@ -24,7 +24,7 @@ export interface CrossTarget {
  * globals and locales. RAFT_BUILD_UNTRIMMED=1 disables it, for comparisons.
  *
  * The macOS binary is not trimmed. A running node there starts SQLite's processes from the file that
- * an upgrade or a rollback has installed, and release 0.5.0 supports only `BUN_BE_BUN` for that.
+ * an upgrade or a rollback has installed, and it uses `BUN_BE_BUN` for that.
  */
 function trimFlags(platform: string): string[] {
   if (platform.includes("darwin") || process.env["RAFT_BUILD_UNTRIMMED"] === "1") return [];

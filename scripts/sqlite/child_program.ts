@@ -41,7 +41,6 @@ async function bundle(root: string, entry: string): Promise<{ code: string; sour
     minifySyntax: true,
     format: "cjs",
     platform: "node",
-    target: "es2024",
   });
   const code = `(require=>{${outputFiles[0]!.text}})(name=>process.getBuiltinModule(name))`;
   return { code, sources: Object.keys(metafile.inputs) };

@@ -1,11 +1,11 @@
 /**
- * Forbids built-ins that the oldest supported version of a runtime lacks. Nothing else would catch
- * them: the tests run on newer versions, and the compiler uses the newest `lib` for all files.
+ * Forbids built-ins that a supported runtime lacks. The compiler uses the newest `lib` for all files,
+ * and most tests run only on Bun.
  */
 import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
-const newBuiltins = new Set(["sumPrecise", "getOrInsert", "getOrInsertComputed"]);
+const newBuiltins = new Set(["sumPrecise"]);
 
 export function checkNewBuiltins(source: SourceFile): Problem[] {
   if (!/^src\/(?!tools\/browser\/)/.test(source.path)) return [];

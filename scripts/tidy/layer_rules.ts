@@ -107,7 +107,6 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "jsonc-parser", home: "src/base/runtime/shared/modules/tsconfig.ts" },
   { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
   { name: "age-encryption", home: "src/server/backup/age_cipher.ts" },
-  { name: "@noble/ciphers", home: "src/base/runtime/chacha.ts" },
   { name: "jose", home: "src/server/gateways/api/bearer_token.ts" },
   { name: "preact", home: "src/tools/browser/" },
   { name: "prom-client", home: "src/core/observability/prometheus_metrics.ts" },

@@ -8,14 +8,7 @@ import { zlib } from "./lazy_builtins.ts";
 type Crc32 = (bytes: Uint8Array, seed: number) => number;
 
 /** Bun's own function is as fast as that of node:zlib, which takes 10 ms to load there. */
-let nativeCrc32 = ifSupportsSeed(
-  (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32,
-);
-
-/** Returns `candidate`, or undefined if it ignores its seed, as the function of Bun 1.2 does. */
-export function ifSupportsSeed(candidate: Crc32 | undefined): Crc32 | undefined {
-  return candidate?.(Uint8Array.of(1, 2, 3, 4), 7) === 736_871_284 ? candidate : undefined;
-}
+let nativeCrc32 = (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32;
 
 /** Returns an unsigned integer. `seed` is the checksum of the preceding bytes. */
 export function crc32(bytes: Uint8Array, seed = 0): number {

@@ -17,9 +17,8 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * True if `fetch` is known to send a streamed body with the given Content-Length. Deno replaces the
  * header with chunked encoding, which S3 rejects.
  */
-export function canStreamWithLength({ name, version }: Pick<Runtime, "name" | "version">): boolean {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  return name === "node" || (name === "bun" && (major > 1 || minor >= 4));
+export function canStreamWithLength({ name }: Pick<Runtime, "name">): boolean {
+  return name === "node" || name === "bun";
 }
 
 /**

@@ -7,8 +7,6 @@
  *
  * @module
  */
-// In a bundle, a named import would conflict with the usual banner that imports `createRequire`.
-import nodeModule from "node:module";
 
 function lazyModuleProxy<Module extends object>(name: string): Module {
   let loaded: Module | undefined;
@@ -19,9 +17,7 @@ function lazyModuleProxy<Module extends object>(name: string): Module {
 
 function loadBuiltinModule(name: string): unknown {
   // The library loads this file, and importing node:process would initialize lazy globals on Node.
-  const { process } = globalThis;
-  // `getBuiltinModule` does not exist in Bun 1.2.0.
-  return process.getBuiltinModule?.(name) ?? nodeModule.createRequire(process.execPath)(name);
+  return globalThis.process.getBuiltinModule(name);
 }
 
 export const childProcess = lazyModuleProxy<typeof import("node:child_process")>(

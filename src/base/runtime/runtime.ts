@@ -240,11 +240,8 @@ export interface Network {
    * Parses and validates the local certificates before they are used. Rejects with a
    * {@linkcode NetworkError} with the code `ERR_TLS_OPTIONS` if they are unusable. If this method
    * is absent, the certificates are used unchecked.
-   *
-   * Rejects with an `InvalidRequestError` if the runtime is too old for the TLS of `holder`, which
-   * is a client by default.
    */
-  examineTls?(tls: TlsOptions, holder?: "client" | "node"): Promise<TlsFacts>;
+  examineTls?(tls: TlsOptions): Promise<TlsFacts>;
   /**
    * DNS and routing lookups. If absent, a host name to listen on is passed to `listen` unresolved.
    */

@@ -14,24 +14,9 @@ type Version = readonly [major: number, minor: number, patch: number];
 
 /** `engines` in package.json and the table in docs/guides/install.md must match these versions. */
 const SUPPORTED_FROM: Readonly<Record<RuntimeName, Version>> = {
-  Node: [26, 0, 0],
-  // Deno 2.5 has no `statfs`. On 2.6.0 and 2.6.1, a client never receives a response.
-  Deno: [2, 6, 2],
-  // Bun 1.1 has no `statfsSync`.
-  Bun: [1, 2, 0],
-};
-
-/**
- * The oldest versions on which TLS works, if they are newer than the supported ones. A node also
- * accepts connections. The table in docs/guides/install.md must match.
- */
-const TLS_FROM: Readonly<Partial<Record<RuntimeName, Record<"client" | "node", Version>>>> = {
-  // Before 2.7.12, a client trusts a server from any CA, or `X509Certificate` is incomplete. Before
-  // 2.7.14, a server does not complete the handshake, or does not report the client's certificate.
-  Deno: { client: [2, 7, 12], node: [2, 7, 14] },
-  // Before 1.2.11, the process crashes with a segmentation fault. Before 1.4, `upgradeTLS` does not
-  // support accepted connections.
-  Bun: { client: [1, 2, 11], node: [1, 4, 0] },
+  Node: [26, 10, 0],
+  Deno: [2, 9, 9],
+  Bun: [1, 5, 0],
 };
 
 interface VersionGlobals {
@@ -39,6 +24,10 @@ interface VersionGlobals {
   readonly Bun?: { readonly version?: string };
   readonly process?: { readonly versions?: { readonly node?: string } };
 }
+
+/** Some fast paths rely on undocumented behavior of Bun, so an untested release does without them. */
+export const IS_TESTED_BUN: boolean =
+  (globalThis as VersionGlobals).Bun?.version?.startsWith("1.5.") === true;
 
 function isOlderVersion(version: readonly number[], limit: Version): boolean {
   const differing = limit.findIndex((part, index) => version[index] !== part);
@@ -65,11 +54,6 @@ function detectRuntimeVersion(
   return version === undefined ? null : { name, text, version };
 }
 
-function upgradeError(message: string, name: RuntimeName, to: Version): InvalidRequestError {
-  const fix = [`upgrade to ${name} ${to.join(".")} or later, or use the compiled binary`];
-  return new InvalidRequestError(message, { fix });
-}
-
 /** Throws an `InvalidRequestError` if the runtime is too old. */
 export function checkRuntimeVersion(globals: object = globalThis): void {
   const runtime = detectRuntimeVersion(globals);
@@ -77,23 +61,8 @@ export function checkRuntimeVersion(globals: object = globalThis): void {
   const { name, text, version } = runtime;
   const from = SUPPORTED_FROM[name];
   if (!isOlderVersion(version, from)) return;
-  throw upgradeError(
+  throw new InvalidRequestError(
     `${name} ${text} is not supported: the required version is ${supportedRange(name)}`,
-    name,
-    from,
-  );
-}
-
-/** Throws an `InvalidRequestError` if the runtime is too old for a client or a node with TLS. */
-export function checkTlsSupport(holder: "client" | "node", globals: object = globalThis): void {
-  const runtime = detectRuntimeVersion(globals);
-  if (runtime === null) return;
-  const { name, text, version } = runtime;
-  const from = TLS_FROM[name]?.[holder];
-  if (from === undefined || !isOlderVersion(version, from)) return;
-  throw upgradeError(
-    `A ${holder} with TLS needs ${name} ${from.join(".")} or later, but this is ${name} ${text}`,
-    name,
-    from,
+    { fix: [`upgrade to ${name} ${from.join(".")} or later, or use the compiled binary`] },
   );
 }

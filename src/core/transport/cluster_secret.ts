@@ -9,7 +9,6 @@
  */
 import { InvalidRequestError } from "../../base/errors.ts";
 import { type DerivedKey, deriveKey } from "../../base/runtime/derived_key.ts";
-import { fromHex, toHex } from "../../base/runtime/hex.ts";
 import type { TlsOptions } from "../../base/runtime/runtime.ts";
 import { Sha256, sha256OfText } from "../../base/runtime/sha256.ts";
 import { SECRET_PREFIX } from "../../base/secret_names.ts";
@@ -62,7 +61,7 @@ export function openSecrets(text: string, origin: string): SecretCredentials {
 }
 
 function randomHex(bytes: number): string {
-  return toHex(crypto.getRandomValues(new Uint8Array(bytes)));
+  return crypto.getRandomValues(new Uint8Array(bytes)).toHex();
 }
 
 function secretOfSeed(seed: string): string {
@@ -93,7 +92,7 @@ function parseSeeds(text: string, origin: string): string[] {
 /** See revocation_list.ts. */
 function revocationIdOf({ publicKey }: DerivedKey): string {
   const hash = new Sha256();
-  hash.update(fromHex(publicKey));
+  hash.update(Uint8Array.fromHex(publicKey));
   return `key:${hash.digest()}`;
 }
 
@@ -101,7 +100,10 @@ function revocationIdOf({ publicKey }: DerivedKey): string {
 function fillTemplate(template: string, holder: DerivedKey, issuer: DerivedKey): string {
   const signed = template
     .replace("{serial}", randomHex(SERIAL_RANDOM_BYTES))
-    .replaceAll("{secretId}", toHex(issuer.identifier.slice(0, SECRET_ID_DIGITS)))
+    .replaceAll(
+      "{secretId}",
+      new TextEncoder().encode(issuer.identifier.slice(0, SECRET_ID_DIGITS)).toHex(),
+    )
     .replace("{publicKey}", holder.publicKey)
     .replace("{holderKeyId}", holder.identifier)
     .replaceAll("{issuerKeyId}", issuer.identifier);
@@ -109,7 +111,7 @@ function fillTemplate(template: string, holder: DerivedKey, issuer: DerivedKey):
   const bits = `00${issuer.sign(signed)}`;
   const content = `${signed}${ALGORITHM}03${byteCount(bits, 2)}${bits}`;
   // The certificate is a sequence whose length takes two bytes.
-  return certificatePem(fromHex(`3082${byteCount(content, 4)}${content}`));
+  return certificatePem(Uint8Array.fromHex(`3082${byteCount(content, 4)}${content}`));
 }
 
 /** Returns the number of bytes in `hex`, as a hexadecimal number with that many digits. */

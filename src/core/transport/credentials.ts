@@ -292,7 +292,7 @@ export class Credentials {
 
   async #examineTls(tls: TlsOptions): Promise<TlsFacts | null> {
     try {
-      return await this.#options.network.examineTls?.(tls, this.#options.holder) ?? null;
+      return await this.#options.network.examineTls?.(tls) ?? null;
     } catch (cause) {
       throw cause instanceof NetworkError
         ? new InvalidRequestError(cause.message, { cause })

@@ -7,7 +7,6 @@
 import { decodeLeniently } from "../../base/decode_text.ts";
 import { parseDerValues } from "../../base/der.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import { toBase64 } from "../../base/runtime/base64.ts";
 
 export type PemContent = "certificate" | "private key";
 
@@ -139,7 +138,7 @@ function derToPemBlock(content: Uint8Array): PemBlock {
   const tags = parseDerValues(outermost?.content)
     .map(({ tag }) => tag.toString(16).padStart(2, "0")).join(" ");
   const label = DER_FORMS.find(([form]) => form.test(tags))?.[1] ?? "";
-  return { label, base64: toBase64(content), isEncrypted: label.startsWith("ENCRYPTED") };
+  return { label, base64: content.toBase64(), isEncrypted: label.startsWith("ENCRYPTED") };
 }
 
 function isBase64(text: string): boolean {

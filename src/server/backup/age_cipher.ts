@@ -12,7 +12,7 @@ import {
   identityToRecipient,
   Stanza,
 } from "age-encryption";
-import { type ChaChaSource, selectedSource } from "../../base/runtime/chacha.ts";
+import { createChaCha, passesSelfTest } from "../../base/runtime/chacha.ts";
 import { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { openPayload, payloadSize, plainSize, sealPayload } from "./age_payload.ts";
 import { type Cipher, type Label, LABEL_HEAD_BYTES, labelArguments } from "./cipher.ts";
@@ -22,14 +22,13 @@ import type { FileContent } from "./file_content.ts";
 const MAC_LINE = /\n--- .*\n/;
 
 /**
- * Returns the cipher for the age format. It selects the ChaCha implementation first, so that a
- * failed self-test never looks like a damaged file.
+ * Returns the cipher for the age format. It tests the runtime's ChaCha first, so that a fault of
+ * the runtime never looks like a damaged file.
  */
 export async function loadAgeCipher(): Promise<Cipher> {
-  return ageCipherWith(await selectedSource());
-}
-
-export function ageCipherWith(chacha: ChaChaSource): Cipher {
+  if (!await passesSelfTest(createChaCha)) {
+    throw new Error("ChaCha20-Poly1305 fails its self-test on this runtime");
+  }
   return {
     // The package's error can quote the identity, so it is discarded.
     recipientOf: (identity) => identityToRecipient(identity).catch(() => null),
@@ -40,7 +39,7 @@ export function ageCipherWith(chacha: ChaChaSource): Cipher {
       const inputBytes = plain.totalBytes;
       async function* chunks(): AsyncGenerator<Uint8Array, void> {
         yield header;
-        yield* sealPayload({ input, inputBytes, fileKey, chacha });
+        yield* sealPayload({ input, inputBytes, fileKey });
       }
       return { totalBytes: header.length + payloadSize(inputBytes), chunks: chunks(), cancel };
     },
@@ -54,7 +53,7 @@ export function ageCipherWith(chacha: ChaChaSource): Cipher {
         const fileKey = await decrypter.decryptHeader(header);
         const inputBytes = stored.totalBytes - header.length;
         const totalBytes = plainSize(inputBytes);
-        return { totalBytes, chunks: openPayload({ input, inputBytes, fileKey, chacha }), cancel };
+        return { totalBytes, chunks: openPayload({ input, inputBytes, fileKey }), cancel };
       } catch (error) {
         await cancel();
         throw error;

@@ -7,7 +7,7 @@
  */
 import {
   type ChaCha,
-  type ChaChaSource,
+  createChaCha,
   KEY_BYTES,
   NONCE_BYTES,
   TAG_BYTES,
@@ -25,7 +25,6 @@ interface PayloadOptions {
   /** An input of any other size is an error. */
   readonly inputBytes: number;
   readonly fileKey: Uint8Array;
-  readonly chacha: ChaChaSource;
 }
 
 /** Returns the size of the encrypted payload for `plainBytes` bytes of input. */
@@ -62,8 +61,10 @@ export async function* openPayload(options: PayloadOptions): AsyncGenerator<Uint
   yield* convertSegments(input, { totalBytes, segmentBytes: SEALED_SEGMENT_BYTES }, open);
 }
 
-function payloadCipher({ fileKey, chacha }: PayloadOptions, salt: Uint8Array): Promise<ChaCha> {
-  return chacha(new Uint8Array(nodeCrypto.hkdfSync("sha256", fileKey, salt, "payload", KEY_BYTES)));
+function payloadCipher({ fileKey }: PayloadOptions, salt: Uint8Array): Promise<ChaCha> {
+  return createChaCha(
+    new Uint8Array(nodeCrypto.hkdfSync("sha256", fileKey, salt, "payload", KEY_BYTES)),
+  );
 }
 
 /**

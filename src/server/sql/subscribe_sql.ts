@@ -5,7 +5,6 @@
  * @module
  */
 import { invalidArgument } from "../../base/checks.ts";
-import { toBase64 } from "../../base/runtime/base64.ts";
 import { clusterClient, clusterClientOf } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { type LiveQuery, type SubscribeOptions, Subscription } from "../../client/subscription.ts";
@@ -93,7 +92,7 @@ export function toHranaValue(value: unknown): object {
   if (typeof value === "bigint" || typeof value === "boolean") {
     return { type: "integer", value: `${BigInt(value)}` };
   }
-  if (value instanceof Uint8Array) return { type: "blob", base64: toBase64(value) };
+  if (value instanceof Uint8Array) return { type: "blob", base64: value.toBase64() };
   if (value instanceof ArrayBuffer) return toHranaValue(new Uint8Array(value));
   if (value instanceof Date) return toHranaValue(value.getTime());
   const expected = "null, a string, a finite number, a bigint, a boolean, a Date or bytes";

@@ -42,7 +42,7 @@ function install(functions: NowFunctions): void {
 }
 
 export function replaceTemporalNow(): void {
-  // Older versions of Deno and Bun have no `Temporal`.
+  // Some builds of Node, such as conda-forge's, have no `Temporal`.
   if (globalThis.Temporal?.Now === undefined) return;
   const { instant, zonedDateTimeISO, plainDateTimeISO, plainDateISO, plainTimeISO } = Temporal.Now;
   realNow = { instant, zonedDateTimeISO, plainDateTimeISO, plainDateISO, plainTimeISO };

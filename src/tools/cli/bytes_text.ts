@@ -8,7 +8,7 @@ import { UsageError } from "../../core/config/usage_error.ts";
 import { TooLargeError } from "../../base/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { escapeBytes, toText, unescapeBytes } from "../../base/runtime/escaped_text.ts";
-import { fromBase64 as decodeBase64, toBase64 } from "../../base/runtime/base64.ts";
+import { fromBase64 as decodeBase64 } from "../../base/runtime/base64.ts";
 import { singleQuote } from "../../base/shell_quote.ts";
 
 const SHOWN_MAX = 60;
@@ -35,7 +35,7 @@ export function valueFields(
   bytes: Uint8Array,
 ): { readonly value: string; readonly encoding?: "base64" } {
   const text = toText(bytes);
-  return text === null ? { value: toBase64(bytes), encoding: "base64" } : { value: text };
+  return text === null ? { value: bytes.toBase64(), encoding: "base64" } : { value: text };
 }
 
 /** Returns the JSON output fields for a key. */
@@ -43,7 +43,7 @@ export function keyFields(
   bytes: Uint8Array,
 ): { readonly key: string; readonly keyEncoding?: "base64" } {
   const text = toText(bytes);
-  return text === null ? { key: toBase64(bytes), keyEncoding: "base64" } : { key: text };
+  return text === null ? { key: bytes.toBase64(), keyEncoding: "base64" } : { key: text };
 }
 
 /** Like `keyFields`, but uses the field name `name` (such as `prefix`) instead of `key`. */
@@ -55,7 +55,7 @@ export function keyFieldsAs(name: string, bytes: Uint8Array): Readonly<Record<st
 /** Escapes control characters, so that they cannot affect the terminal. */
 export function printable(bytes: Uint8Array): string {
   const text = toText(bytes);
-  if (text === null) return `base64:${toBase64(bytes)}`;
+  if (text === null) return `base64:${bytes.toBase64()}`;
   // deno-lint-ignore no-control-regex
   return text.replace(/[\x00-\x1f\x7f-\x9f]/g, (character) => {
     return `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;

@@ -1,14 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { crc32, crc32OfWords, ifSupportsSeed } from "../../../src/base/runtime/checksum.ts";
+import { crc32, crc32OfWords } from "../../../src/base/runtime/checksum.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
-
-describe("ifSupportsSeed", () => {
-  it("rejects a CRC-32 function that ignores its seed", () => {
-    assert.equal(ifSupportsSeed(crc32), crc32);
-    assert.equal(ifSupportsSeed((bytes) => crc32(bytes)), undefined);
-  });
-});
 
 describe("crc32OfWords", () => {
   it("matches the built-in crc32 at any offset and length", () => {

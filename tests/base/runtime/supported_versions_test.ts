@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import {
   checkRuntimeVersion,
-  checkTlsSupport,
+  IS_TESTED_BUN,
   supportedRange,
 } from "../../../src/base/runtime/supported_versions.ts";
 
@@ -13,11 +13,11 @@ const onBun = (version: string) => ({ Bun: { version }, ...onNode("22.1.0") });
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 
 describe("checkRuntimeVersion", () => {
-  it("rejects the versions on which a node or a client fails", () => {
+  it("rejects older versions", () => {
     const unsupported = [
-      ...["20.20.2", "24.4.0", "25.9.0"].map(onNode),
-      ...["1.46.3", "2.5.7", "2.6.1"].map(onDeno),
-      ...["1.1.45"].map(onBun),
+      ...["20.20.2", "24.4.0", "25.9.0", "26.0.0"].map(onNode),
+      ...["1.46.3", "2.6.2", "2.9.8"].map(onDeno),
+      ...["1.2.0", "1.4.5"].map(onBun),
     ];
     for (const globals of unsupported) {
       const expected = { code: "invalid_request", applied: "no" };
@@ -27,9 +27,9 @@ describe("checkRuntimeVersion", () => {
 
   it("accepts the minimum versions, later versions and unknown runtimes", () => {
     const supported = [
-      ...["26.0.0", "26.15.1", "100.0.0-nightly"].map(onNode),
-      ...["2.6.2", "2.10.0", "3.0.0+abc"].map(onDeno),
-      ...["1.2.0", "1.10.0-canary.1", "unknown"].map(onBun),
+      ...["26.10.0", "26.15.1", "100.0.0-nightly"].map(onNode),
+      ...["2.9.9", "2.10.0", "3.0.0+abc"].map(onDeno),
+      ...["1.5.0", "1.10.0-canary.1", "unknown"].map(onBun),
       {},
       globalThis,
     ];
@@ -52,21 +52,8 @@ describe("checkRuntimeVersion", () => {
   });
 });
 
-describe("checkTlsSupport", () => {
-  it("rejects only the versions on which TLS fails, and names the required version", () => {
-    const guide = read("docs/guides/install.md");
-    const cases = [
-      ["client", onBun, "1.2.10", "1.2.11"],
-      ["node", onBun, "1.3.14", "1.4.0"],
-      ["client", onDeno, "2.7.11", "2.7.12"],
-      ["node", onDeno, "2.7.13", "2.7.14"],
-    ] as const;
-    for (const [holder, on, failing, working] of cases) {
-      const expected = { code: "invalid_request", message: new RegExp(` ${working} `) };
-      assert.throws(() => checkTlsSupport(holder, on(failing)), expected);
-      checkTlsSupport(holder, on(working));
-      checkTlsSupport(holder, onNode("26.0.0"));
-      assert.ok(guide.includes(`| ${working} `), working);
-    }
+describe("IS_TESTED_BUN", () => {
+  it("keeps the fast paths on with the pinned Bun, and only there", () => {
+    assert.equal(IS_TESTED_BUN, "Bun" in globalThis);
   });
 });

@@ -9,16 +9,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { inflateSync } from "node:zlib";
 import { Decrypter } from "age-encryption";
 import * as vectorFiles from "cctv-age";
-import {
-  CHACHA_SOURCES,
-  type ChaChaSource,
-  firstWorkingSource,
-} from "../../../src/base/runtime/chacha.ts";
-import {
-  ageCipherWith,
-  generateIdentity,
-  loadAgeCipher,
-} from "../../../src/server/backup/age_cipher.ts";
+import { createChaCha, passesSelfTest } from "../../../src/base/runtime/chacha.ts";
+import { generateIdentity, loadAgeCipher } from "../../../src/server/backup/age_cipher.ts";
 import type { Cipher } from "../../../src/server/backup/cipher.ts";
 import { contentOf, type FileContent, readWhole } from "../../../src/server/backup/file_content.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
@@ -26,13 +18,11 @@ import { needsTool } from "../../kit/tools.ts";
 
 const SEGMENT = 65_536;
 const PLAIN = new Uint8Array(randomBytes(3 * SEGMENT));
-const selected = await loadAgeCipher();
+const cipher = await loadAgeCipher();
 const identity = await generateIdentity();
-const recipient = (await selected.recipientOf(identity))!;
-const sources = (await Promise.all(CHACHA_SOURCES.map((one) => firstWorkingSource([one]))))
-  .filter((one) => one !== null);
+const recipient = (await cipher.recipientOf(identity))!;
 
-function encrypt(plain: FileContent, cipher: Cipher = selected): ReturnType<Cipher["encrypt"]> {
+function encrypt(plain: FileContent): ReturnType<Cipher["encrypt"]> {
   const label = { keyId: "00000000", plainBytes: plain.totalBytes, body: new Uint8Array() };
   return cipher.encrypt(plain, recipient, label);
 }
@@ -50,56 +40,52 @@ function* vectors(): Generator<{ name: string; fields: Record<string, string>; f
   }
 }
 
-for (const source of sources) {
-  const cipher = ageCipherWith(source);
-
-  describe(`age with the cipher ${source.name}`, () => {
-    it("passes age's public vectors", { timeout: 120_000 }, async () => {
-      let count = 0;
-      for (const { name, fields, file } of vectors()) {
-        const plain = cipher.decrypt(contentOf(file), fields.identity ?? identity).then(readWhole);
-        if (fields.expect === "success") {
-          assert.equal(
-            createHash("sha256").update(await plain).digest("hex"),
-            fields.payload,
-            name,
-          );
-        } else await assert.rejects(plain, Error, name);
-        count += 1;
-      }
-      assert.equal(count, 85);
-    });
-
-    it("writes files that the age program reads", { skip: needsTool("age") }, async () => {
-      using folder = temporaryFolder();
-      const keyFile = join(folder.path, "key");
-      writeFileSync(keyFile, identity);
-      for (const size of [0, 1, SEGMENT - 1, SEGMENT, SEGMENT + 1]) {
-        const plain = PLAIN.subarray(0, size);
-        const stored = await encrypt(contentOf(plain), cipher);
-        const input = await readWhole(stored);
-        assert.equal(input.length, stored.totalBytes);
-        assert.ok(execFileSync("age", ["-d", "-i", keyFile], { input }).equals(plain), `${size}`);
-      }
-    });
-
-    it("accepts an input that reuses its buffer, and returns no Buffer", async () => {
-      function* chunks(): Generator<Uint8Array> {
-        const buffer = new Uint8Array(1.5 * SEGMENT);
-        for (let at = 0; at < PLAIN.length; at += buffer.length) {
-          buffer.set(PLAIN.subarray(at, at + buffer.length));
-          yield buffer;
-          buffer.fill(0);
-        }
-      }
-      const stored = await encrypt({ totalBytes: PLAIN.length, chunks: chunks() }, cipher);
-      const parts: Uint8Array[] = [];
-      for await (const part of (await cipher.decrypt(stored, identity)).chunks) parts.push(part);
-      assert.ok(Buffer.concat(parts).equals(PLAIN));
-      assert.ok(!parts.some((part) => Buffer.isBuffer(part)));
-    });
+describe("the age format", () => {
+  it("passes age's public vectors", { timeout: 120_000 }, async () => {
+    let count = 0;
+    for (const { name, fields, file } of vectors()) {
+      const plain = cipher.decrypt(contentOf(file), fields.identity ?? identity).then(readWhole);
+      if (fields.expect === "success") {
+        assert.equal(
+          createHash("sha256").update(await plain).digest("hex"),
+          fields.payload,
+          name,
+        );
+      } else await assert.rejects(plain, Error, name);
+      count += 1;
+    }
+    assert.equal(count, 85);
   });
-}
+
+  it("writes files that the age program reads", { skip: needsTool("age") }, async () => {
+    using folder = temporaryFolder();
+    const keyFile = join(folder.path, "key");
+    writeFileSync(keyFile, identity);
+    for (const size of [0, 1, SEGMENT - 1, SEGMENT, SEGMENT + 1]) {
+      const plain = PLAIN.subarray(0, size);
+      const stored = await encrypt(contentOf(plain));
+      const input = await readWhole(stored);
+      assert.equal(input.length, stored.totalBytes);
+      assert.ok(execFileSync("age", ["-d", "-i", keyFile], { input }).equals(plain), `${size}`);
+    }
+  });
+
+  it("accepts an input that reuses its buffer, and returns no Buffer", async () => {
+    function* chunks(): Generator<Uint8Array> {
+      const buffer = new Uint8Array(1.5 * SEGMENT);
+      for (let at = 0; at < PLAIN.length; at += buffer.length) {
+        buffer.set(PLAIN.subarray(at, at + buffer.length));
+        yield buffer;
+        buffer.fill(0);
+      }
+    }
+    const stored = await encrypt({ totalBytes: PLAIN.length, chunks: chunks() });
+    const parts: Uint8Array[] = [];
+    for await (const part of (await cipher.decrypt(stored, identity)).chunks) parts.push(part);
+    assert.ok(Buffer.concat(parts).equals(PLAIN));
+    assert.ok(!parts.some((part) => Buffer.isBuffer(part)));
+  });
+});
 
 describe("encryption with age", () => {
   it("withholds the last segment if the input is short, long or fails at its end", async () => {
@@ -142,19 +128,14 @@ describe("encryption with age", () => {
     assert.notDeepEqual(a.subarray(-32, -16), b.subarray(-32, -16));
   });
 
-  it("skips a source that is missing, seals wrongly or ignores the tag", async () => {
-    const good = CHACHA_SOURCES.at(-1)!;
-    const missing: ChaChaSource = () => Promise.reject(new Error("Unknown cipher"));
-    const ignoresKey: ChaChaSource = () => good(new Uint8Array(32));
-    const ignoresTag: ChaChaSource = async (key) => {
-      const { seal } = await good(key);
+  it("has a self-test that finds a cipher which ignores the key or the tag", async () => {
+    const ignoresKey: typeof createChaCha = () => createChaCha(new Uint8Array(32));
+    const ignoresTag: typeof createChaCha = async (key) => {
+      const { seal } = await createChaCha(key);
       // A stream cipher is its own inverse.
       return { seal, open: async (nonce, sealed) => (await seal(nonce, sealed)).slice(0, -32) };
     };
-    assert.equal(await firstWorkingSource([missing, ignoresKey, ignoresTag, good]), good);
-  });
-
-  it("has a native source on the runtimes that the tests use", () => {
-    assert.notEqual(sources[0], CHACHA_SOURCES.at(-1));
+    const results = await Promise.all([ignoresKey, ignoresTag, createChaCha].map(passesSelfTest));
+    assert.deepEqual(results, [false, false, true]);
   });
 });

@@ -1,12 +1,8 @@
 /**
  * Host name lookup on Bun.
  *
- * Before Bun 1.5, system lookups use the thread pool that also fsyncs the log, which can have only
- * two threads. On those releases, this module runs one lookup at a time.
- *
  * A lookup that hangs can delay others, so Bun's built-in resolver (c-ares), which needs no thread,
- * is the fallback. It is not the first choice because it caches each result for its TTL. Before Bun
- * 1.5 it also merges the lines of /etc/hosts that share an alias.
+ * is the fallback. It is not the first choice because it caches each result for its TTL.
  *
  * @module
  */
@@ -14,29 +10,10 @@ import { NameResolver } from "../shared/network/name_resolver.ts";
 import { type LookUp, lookUpBySystem } from "../shared/network/system_look_up.ts";
 import { SystemClock } from "../system_clock.ts";
 
-const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;
-
-/**
- * Creates the function that resolves host names on Bun. Call this only once per process, because
- * the thread pool is process-wide.
- */
-export function createBunLookUp(version: string, systemLookUp: LookUp = lookUpBySystem): LookUp {
-  return new NameResolver({
-    clock: new SystemClock(),
-    systemLookUp: SHARED_POOL_VERSIONS.test(version)
-      ? serializeLookups(systemLookUp)
-      : systemLookUp,
-    fallbackLookUp: lookUpWithCAres,
-  }).lookUp;
-}
-
-function serializeLookups(lookUp: LookUp): LookUp {
-  let previous: Promise<unknown> = Promise.resolve();
-  return (host) => {
-    const result = previous.then(() => lookUp(host));
-    previous = result.catch(() => {});
-    return result;
-  };
+/** Creates the function that resolves host names on Bun. */
+export function createBunLookUp(systemLookUp: LookUp = lookUpBySystem): LookUp {
+  const clock = new SystemClock();
+  return new NameResolver({ clock, systemLookUp, fallbackLookUp: lookUpWithCAres }).lookUp;
 }
 
 interface BunNames {

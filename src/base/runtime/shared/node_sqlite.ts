@@ -21,8 +21,7 @@ export interface NativeStatement {
 
 export interface NativeDatabase {
   readonly isTransaction: boolean;
-  /** Older versions of Deno lack this property. */
-  readonly limits?: { length: number };
+  readonly limits: { length: number };
   exec(sql: string): void;
   prepare(sql: string): NativeStatement;
   function(name: string, body: (...args: SqlValue[]) => SqlValue): void;
@@ -34,14 +33,12 @@ export interface NativeDatabase {
   loadExtension(path: string): void;
   /** Deno lacks this method. */
   enableLoadExtension?(isAllowed: boolean): void;
-  /** Older versions of Deno lack this method, and are never in the defensive mode. */
-  enableDefensive?(isDefensive: boolean): void;
+  enableDefensive(isDefensive: boolean): void;
   close(): void;
 }
 
 export interface SqliteModule {
   readonly DatabaseSync: new (path: string, options: object) => NativeDatabase;
-  readonly StatementSync?: { readonly prototype: object };
 }
 
 export interface SqliteQuirks {
@@ -49,8 +46,6 @@ export interface SqliteQuirks {
   readonly iterateHidesErrors: boolean;
   /** A text result ends at its first NUL. */
   readonly truncatesText: boolean;
-  /** Positional arguments skip `?1`, as they skip `:name`. */
-  readonly skipsNumberedParams: boolean;
 }
 
 /** On Deno, a statement's `all` never returns if a SQL function throws. */
@@ -64,22 +59,16 @@ let runningAll: { error?: unknown } | null = null;
 export function sqliteQuirks(): SqliteQuirks {
   if (quirks !== undefined) return quirks;
   const database = new (loadSqlite()!.DatabaseSync)(":memory:", {});
-  const [text, first] = prepareNative(database, "SELECT char(0), ?1, ?").all(1)[0]!;
+  const [text] = prepareNative(database, "SELECT char(0)").all()[0]!;
   database.close();
   const iterateHidesErrors = "Deno" in globalThis;
-  return quirks = {
-    iterateHidesErrors,
-    truncatesText: text === "",
-    skipsNumberedParams: first === null,
-  };
+  return quirks = { iterateHidesErrors, truncatesText: text === "" };
 }
 
-/** Returns null if the runtime lacks the module, or has an early version of it. */
+/** Returns null if the runtime lacks the module, as Node does with `--no-experimental-sqlite`. */
 export function loadSqlite(): SqliteModule | null {
-  const sqlite = globalThis.process.getBuiltinModule?.("node:sqlite") as unknown as
-    | SqliteModule
-    | undefined;
-  return "setReturnArrays" in (sqlite?.StatementSync?.prototype ?? {}) ? sqlite! : null;
+  const sqlite: unknown = globalThis.process.getBuiltinModule("node:sqlite");
+  return sqlite as SqliteModule | undefined ?? null;
 }
 
 /**

@@ -107,7 +107,7 @@ function sizeOfCommand(command: KvCommand): StructSize {
 export function tagOfKvCommand(bytes: Uint8Array): Command_Which {
   // Plain puts are encoded without a data section, so they have no tag.
   const hasData = bytes.length >= 16 && (bytes[4] !== 0 || bytes[5] !== 0);
-  return hasData ? COMMAND_TAG.read(StructView.at(bytes, 0)) : Command_Which.PUT;
+  return hasData ? COMMAND_TAG.read(StructView.at(bytes, 0)) as Command_Which : Command_Which.PUT;
 }
 
 export function encodeKvQuery(query: KvQuery): Uint8Array {

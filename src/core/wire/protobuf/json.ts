@@ -8,7 +8,7 @@
 import { describeValue } from "../../../base/checks.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { MESSAGE_DEPTH_MAX } from "../../../base/limits.ts";
-import { fromBase64, toBase64 } from "../../../base/runtime/base64.ts";
+import { fromBase64 } from "../../../base/runtime/base64.ts";
 import { decodeMessage, fieldDefault, isOmitted } from "./binary.ts";
 import { EncodedItems } from "./encoded_items.ts";
 import {
@@ -94,7 +94,7 @@ function* itemJsonChunks(
 function* bytesJsonChunks(bytes: Uint8Array): Generator<string, void, void> {
   yield '"';
   for (let at = 0; at < bytes.length; at += PART_BYTES) {
-    yield toBase64(bytes.subarray(at, at + PART_BYTES));
+    yield bytes.subarray(at, at + PART_BYTES).toBase64();
   }
   yield '"';
 }
@@ -156,7 +156,7 @@ export function fromJson<Value>(type: MessageType<Value>, json: unknown): Value 
 function itemToJson(field: NamedField, item: unknown): unknown {
   switch (field.kind) {
     case "bytes":
-      return toBase64(item as Uint8Array);
+      return (item as Uint8Array).toBase64();
     case "integer":
     case "wide":
     case "wideUnsigned":

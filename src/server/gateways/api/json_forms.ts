@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { toBase64 } from "../../../base/runtime/base64.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import type {
   DeleteStepResult,
@@ -30,8 +29,8 @@ export function entryJson(entry: KvItem, withValue: boolean = true): JsonObject 
   const key = toText(entry.key);
   const value = withValue ? toText(entry.value) : undefined;
   return {
-    ...key === null ? { key: toBase64(entry.key), keyEncoding: "base64" } : { key },
-    ...value === null ? { value: toBase64(entry.value), encoding: "base64" } : { value },
+    ...key === null ? { key: entry.key.toBase64(), keyEncoding: "base64" } : { key },
+    ...value === null ? { value: entry.value.toBase64(), encoding: "base64" } : { value },
     revision,
     createRevision,
     version,

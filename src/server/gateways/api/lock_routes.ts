@@ -5,7 +5,6 @@
  */
 import * as z from "zod/mini";
 import { API_LOCK_WAIT_MS_MAX } from "../../../base/limits.ts";
-import { toBase64 } from "../../../base/runtime/base64.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import {
   described,
@@ -165,5 +164,5 @@ function lockNameFromPath({ key }: RouteCall): string {
 function holderJson({ token, leaseId, key, value: bytes }: LockPlace): z.output<typeof entry> {
   const value = toText(bytes);
   if (value !== null) return { token, leaseId, key, value };
-  return { token, leaseId, key, value: toBase64(bytes), encoding: "base64" };
+  return { token, leaseId, key, value: bytes.toBase64(), encoding: "base64" };
 }

@@ -254,12 +254,12 @@ function findConvertedValue(
 
 /** No statement of a client runs while the schema is writable. */
 function withWritableSchema(native: NativeDatabase, work: () => void): void {
-  native.enableDefensive?.(false);
+  native.enableDefensive(false);
   try {
     native.exec("PRAGMA writable_schema = ON");
     work();
   } finally {
-    native.enableDefensive?.(true);
+    native.enableDefensive(true);
     native.exec("PRAGMA writable_schema = OFF");
   }
 }

@@ -41,12 +41,10 @@ export function bindArguments(statement: Statement, { args, namedArgs }: Argumen
     if (value === undefined && kind !== "explain") {
       throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
     }
-    // `node:sqlite` binds `?` by position, and all other parameters by name. On some runtimes,
+    // `node:sqlite` binds `?` by position, and all other parameters by name.
     // `?1` also takes a position, so its value is passed in both ways.
     if (name !== "?") named[name] = value ?? null;
-    if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumberedParams)) {
-      positional.push(value ?? null);
-    }
+    if (name[0] === "?") positional.push(value ?? null);
   });
   for (const name of unused) {
     throwInvalidArguments(`The statement has no parameter named "${name}"`);

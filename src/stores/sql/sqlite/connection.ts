@@ -81,7 +81,7 @@ export class Connection {
     native.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}; PRAGMA wal_autocheckpoint = 0;
       PRAGMA synchronous = OFF; PRAGMA journal_size_limit = ${WAL_FILE_BYTES_MAX};
       PRAGMA foreign_keys = ON; PRAGMA cache_size = -${PAGE_CACHE_KIB}; PRAGMA mmap_size = 0`);
-    if (native.limits !== undefined) native.limits.length = VALUE_BYTES_MAX;
+    native.limits.length = VALUE_BYTES_MAX;
     this.#setWritable(this.isForWrites);
     this.#refreshSchema();
   }

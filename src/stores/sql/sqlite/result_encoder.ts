@@ -4,7 +4,6 @@
  * @module
  */
 import { AssertionError } from "../../../base/assert.ts";
-import { toBase64 } from "../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { utf8Length } from "../../../base/runtime/shared/process/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
@@ -144,5 +143,5 @@ function toHranaValue(value: SqlValue): object {
     return { type: "float", value: value > 0 ? "1e999" : "-1e999" };
   }
   // libSQL's server sends no padding, so clients may not accept it.
-  return { type: "blob", base64: toBase64(value).slice(0, Math.ceil(value.length * 4 / 3)) };
+  return { type: "blob", base64: value.toBase64().slice(0, Math.ceil(value.length * 4 / 3)) };
 }

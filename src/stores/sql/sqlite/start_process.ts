@@ -25,8 +25,8 @@ import { openNative } from "./open_native.ts";
 export function requireSqlite(extensions: readonly string[] = []): string[] {
   if (loadSqlite() === null) {
     throw new InvalidRequestError(
-      "The SQL store needs the module node:sqlite, which is missing or too old in this runtime",
-      { fix: ["use Node 26, Bun 1.5, Deno 2.9 or a later version, or the compiled binary"] },
+      "The SQL store needs the module node:sqlite, which this runtime lacks",
+      { fix: ["use an official build of the runtime, or the compiled binary"] },
     );
   }
   const missing = missingRuntime();

@@ -8,7 +8,6 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
-import { toBase64 } from "../../../base/runtime/base64.ts";
 import { failureKindOf } from "../../../stores/typed/messages.ts";
 import { type CommandContext, type CommandInput, declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
@@ -17,7 +16,7 @@ import { readValue, valueSettings } from "../value_argument.ts";
 
 function resultFields(bytes: Uint8Array) {
   const text = toText(bytes);
-  return text === null ? { result: toBase64(bytes), encoding: "base64" } : { result: text };
+  return text === null ? { result: bytes.toBase64(), encoding: "base64" } : { result: text };
 }
 
 function isKeyValueRefusal(response: Uint8Array): boolean {

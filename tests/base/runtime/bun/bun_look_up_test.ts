@@ -7,11 +7,11 @@ import type { LookUp } from "../../../../src/base/runtime/shared/network/system_
 import { runningRuntime } from "../real_harness.ts";
 
 /** Looks up a, b, a and c at once. Returns how many lookups ran in parallel, and their names. */
-async function lookUpTogether(version: string): Promise<[number, string[]]> {
+async function lookUpTogether(): Promise<[number, string[]]> {
   const asked: string[] = [];
   let running = 0;
   let runningMax = 0;
-  const lookUp = createBunLookUp(version, async (host) => {
+  const lookUp = createBunLookUp(async (host) => {
     asked.push(host);
     runningMax = Math.max(runningMax, running += 1);
     await Promise.resolve();
@@ -27,23 +27,18 @@ describe("createBunLookUp", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
     "only for Bun on Linux";
 
-  it("runs one DNS lookup at a time on Bun versions where lookups share a thread pool with log I/O", async () => {
-    assert.deepEqual(await lookUpTogether("1.4.5"), [1, ["a", "b", "c"]]);
-  });
-
-  it("runs lookups in parallel from Bun 1.5 on", async () => {
-    assert.deepEqual(await lookUpTogether("1.5.0"), [3, ["a", "b", "c"]]);
-    assert.deepEqual(await lookUpTogether("1.10.0"), [3, ["a", "b", "c"]]);
+  it("runs lookups in parallel", async () => {
+    assert.deepEqual(await lookUpTogether(), [3, ["a", "b", "c"]]);
   });
 
   it("prefers the system resolver to Bun's caching resolver", async () => {
-    const lookUp = createBunLookUp("1.5.0", async () => ["10.0.0.1"]);
+    const lookUp = createBunLookUp(async () => ["10.0.0.1"]);
     assert.deepEqual(await lookUp("localhost"), ["10.0.0.1"]);
   });
 
   it("uses Bun's resolver if the system resolver hangs", { skip }, async () => {
     const hang: LookUp = () => new Promise(() => {});
-    assert.ok((await createBunLookUp("1.5.0", hang)("localhost")).includes("127.0.0.1"));
+    assert.ok((await createBunLookUp(hang)("localhost")).includes("127.0.0.1"));
   });
 
   it("the installed Bun release runs DNS lookups on dedicated threads", { skip }, () => {

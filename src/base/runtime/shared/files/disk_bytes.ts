@@ -14,7 +14,7 @@ const XFS_RESERVE = { bytes: 32 * 1024 * 1024, share: 0.02 };
 
 /**
  * Converts the block counts of a file system into free and total bytes. The counts are in units of
- * `frsize`, which older runtimes do not report. `bsize` is the preferred size of a transfer. It is
+ * `frsize`, if the system reports it. `bsize` is the preferred size of a transfer. It is
  * usually equal, but can be much larger on a shared folder.
  */
 export function diskBytes(

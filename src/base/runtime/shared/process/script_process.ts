@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { IS_TESTED_BUN } from "../../supported_versions.ts";
 import { joinBytes, plainBytes } from "../../../bytes.ts";
 import { orElse } from "../../../or_else.ts";
 import { childProcess, fs, paths } from "../../lazy_builtins.ts";
@@ -50,12 +51,11 @@ const { process, Deno: deno } = globalThis as unknown as {
   readonly Deno?: { readonly build: { readonly standalone?: boolean } };
 };
 
-const isTestedBun = process.versions["bun"]?.startsWith("1.5.") === true;
 /**
  * Bun serves further descriptors as sockets, which need half the CPU time of stdin and stdout. Each
  * direction has its own socket, because unread input would cause a reset that discards output.
  */
-const [INPUT, OUTPUT] = isTestedBun && process.platform === "linux" ? [3, 4] : [0, 1];
+const [INPUT, OUTPUT] = IS_TESTED_BUN && process.platform === "linux" ? [3, 4] : [0, 1];
 
 /** trimmed_binary.ts sets this, because our binary supports neither `-e` nor `BUN_BE_BUN`. */
 const ownArgument: string | undefined = Reflect.get(globalThis, Symbol.for("raft.scriptArgument"));
@@ -124,7 +124,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
     stdio: INPUT === 0 ? "pipe" : ["ignore", "ignore", "pipe", "pipe", "pipe"],
     env: {
       ...Object.fromEntries(inherited),
-      ...isTestedBun && JIT_SETTINGS,
+      ...IS_TESTED_BUN && JIT_SETTINGS,
       ...scriptVariables(script),
       SCRIPT_FILE: file,
       SCRIPT_ARGS: JSON.stringify(options.args),

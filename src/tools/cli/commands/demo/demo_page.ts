@@ -6,7 +6,6 @@
  */
 import { splitAddress } from "../../../../base/address.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
-import { toBase64 } from "../../../../base/runtime/base64.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
@@ -26,8 +25,9 @@ export async function openDemoPage(
 ): Promise<ClusterPages> {
   const { openClusterPages } = await import("../../../../server/pages/cluster_pages.ts");
   const { host: name, port } = splitAddress(firstNode)!;
-  const token = toBase64(runtime.random.fill(new Uint8Array(TOKEN_BYTES)))
-    .replaceAll("+", "-").replaceAll("/", "_");
+  const token = runtime.random.fill(new Uint8Array(TOKEN_BYTES)).toBase64({
+    alphabet: "base64url",
+  });
   const open = (at: number): Promise<ClusterPages> =>
     openClusterPages(runtime, { client, listen: `${name}:${at}`, token, command });
   return await open(port + 1).catch((error) => {

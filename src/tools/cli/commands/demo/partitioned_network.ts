@@ -45,8 +45,8 @@ export class PartitionedNetwork implements Network {
     return this.#network.listen(options);
   }
 
-  async examineTls(tls: TlsOptions, holder?: "client" | "node"): Promise<TlsFacts> {
-    return await this.#network.examineTls!(tls, holder);
+  async examineTls(tls: TlsOptions): Promise<TlsFacts> {
+    return await this.#network.examineTls!(tls);
   }
 
   async connect(options: ConnectOptions): Promise<ByteStream> {

@@ -11,7 +11,6 @@ import {
 } from "../../../../core/storage/inspection/log_walk.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
 import { EntryKind } from "../../../../base/types.ts";
-import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { BROKEN_PIPE_EXIT, ExitCode } from "../../errors/exit_codes.ts";
@@ -61,7 +60,7 @@ export function entryItem(entry: StoredEntry, decode: boolean): PrintableItem {
 export function fullEntryFields(entry: StoredEntry, decode: boolean): JsonObject {
   const decoded = decode ? decodeEntry(entry, { isFull: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };
-  return { ...entryFields(entry), payload: toBase64(entry.payload) };
+  return { ...entryFields(entry), payload: entry.payload.toBase64() };
 }
 
 export interface ListOptions {

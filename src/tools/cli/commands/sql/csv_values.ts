@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { type CsvField, fieldText } from "./csv_fields.ts";
 import type { PlainValue } from "./sql_stream.ts";
 
@@ -72,7 +71,7 @@ function toTextOrBlob(field: NonNullable<CsvField>, { warn }: Problems): PlainVa
   const hex = field.blob.slice("x'".length, -1);
   const bytes = new Uint8Array(hex.length / 2)
     .map((_, at) => parseInt(hex.slice(2 * at, 2 * at + 2), 16));
-  return { type: "blob", base64: toBase64(bytes) };
+  return { type: "blob", base64: bytes.toBase64() };
 }
 
 /** Follows SQLite's rules for the affinity of a declared type. */

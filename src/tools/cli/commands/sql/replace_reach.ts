@@ -30,8 +30,7 @@ export class ReplaceReach {
     for (const [type, name, sql] of definitions) {
       const table = name!.toLowerCase();
       if (type === "trigger") {
-        const earlier = this.#triggeredWrites.get(table) ?? [];
-        this.#triggeredWrites.set(table, [...earlier, ...writesOf(sql!)]);
+        this.#triggeredWrites.getOrInsert(table, []).push(...writesOf(sql!));
       } else if (wordsOf(sql!).join(" ").includes("on conflict replace")) {
         this.#replacingTables.add(table);
       }

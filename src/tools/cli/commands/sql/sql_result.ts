@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { toBase64 } from "../../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { Json } from "../../format/json.ts";
@@ -13,7 +12,7 @@ import type { Json } from "../../format/json.ts";
  */
 export function cellToJson(cell: SqlValue): Json {
   if (cell === null || typeof cell === "string") return cell;
-  if (typeof cell === "object") return { value: toBase64(cell), encoding: "base64" };
+  if (typeof cell === "object") return { value: cell.toBase64(), encoding: "base64" };
   const isExact = typeof cell === "bigint" ? Number.isSafeInteger : Number.isFinite;
   return isExact(Number(cell)) ? Number(cell) : String(cell);
 }

@@ -13,7 +13,6 @@ import type {
   KvRange,
   KvTransaction,
 } from "../../../../core/wire/messages/kv_messages.ts";
-import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { keyFieldsAs } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 
@@ -81,7 +80,7 @@ function keysFields(
   { one, prefix }: { readonly one: string; readonly prefix: string },
 ): JsonObject {
   if (end.length === 0) return keyFieldsAs(one, key);
-  const isPrefix = toBase64(prefixRange(key).end) === toBase64(end);
+  const isPrefix = prefixRange(key).end.toBase64() === end.toBase64();
   if (isPrefix) return keyFieldsAs(prefix, key);
-  return { ...keyFieldsAs(one, key), end: toText(end) ?? toBase64(end) };
+  return { ...keyFieldsAs(one, key), end: toText(end) ?? end.toBase64() };
 }

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { HttpReply, HttpRequestOptions } from "../../../../../src/base/runtime/process.ts";
 import { NetworkError } from "../../../../../src/base/runtime/runtime.ts";
-import { toBase64 } from "../../../../../src/base/runtime/base64.ts";
 import { DeniedError, RefusedError } from "../../../../../src/base/errors.ts";
 import {
   IMPORT_HELD_BYTES_MAX,
@@ -58,7 +57,7 @@ class FakeEtcd {
     const limit = Number(asked.limit);
     if (limit > this.keysMax) throw new NetworkError("EMSGSIZE", "The response is too large");
     const kvs = found.slice(0, limit).map((key) => ({
-      key: toBase64(encoder.encode(key)),
+      key: encoder.encode(key).toBase64(),
       value: btoa(`value of ${key}${/[13]./.test(key) ? this.padding : ""}`),
       ...(/[13]./.test(key) ? { lease: "7587881230712834567" } : {}),
       ...(key === "k49" ? { lease: "-3" } : {}),
