@@ -101,7 +101,8 @@ function run(program, programArguments) {
 }
 
 const { engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-if (parseInt(process.versions.node) < parseInt(engines.node.replace(">=", ""))) {
+const oldest = engines.node.replace(">=", "");
+if (process.versions.node.localeCompare(oldest, "en", { numeric: true }) < 0) {
   console.error(`bootstrap: this project needs Node ${engines.node}, not ${process.versions.node}`);
   process.exit(2);
 }

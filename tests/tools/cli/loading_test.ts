@@ -109,7 +109,7 @@ describe("the modules that a command loads", () => {
   it("include only fast built-in modules and no file system for raft get", () => {
     const network = "src/base/runtime/bun/bun_network.ts";
     const paths = closureOf([...connected, network, pathOf("keys_command.ts")]);
-    const fast = ["node:module", "node:process", "node:timers", "node:tty"];
+    const fast = ["node:process", "node:timers", "node:tty"];
     assert.deepEqual(matching(paths, /^node:/), fast);
     assert.deepEqual(matching(paths, /\/(?:system_files|file_lock|owned_folder)\.ts$/), []);
   });

@@ -14,6 +14,7 @@ import {
   SQL_SETTINGS,
 } from "../../../../src/base/runtime/shared/process/engine_settings.ts";
 import { heapSettings } from "../../../../src/base/runtime/shared/process/heap_settings.ts";
+import { needsTool } from "../../../kit/tools.ts";
 import { runningRuntime } from "../real_harness.ts";
 
 describe("ENGINE_SETTINGS", () => {
@@ -38,7 +39,7 @@ describe("ENGINE_SETTINGS", () => {
     assert.deepEqual(reported, expected);
   });
 
-  it("give Bun sixteen file threads", { skip }, () => {
+  it("give Bun sixteen file threads", { skip: skip || needsTool("mkfifo") }, () => {
     // Each `open` of the pipe blocks its thread, so the process must kill itself to end.
     const program = `const fs = require("node:fs");
       for (let count = 0; count < 32; count += 1) fs.open(process.argv[1], "r", () => {});

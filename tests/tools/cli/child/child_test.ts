@@ -32,7 +32,11 @@ describe("startChild", () => {
   after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("passes on input, output, environment and exit code", () => {
-    const ran = run(["sh", "-c", 'cat; echo "$RAFT_WATCH_KEY"; echo no >&2; exit 7'], "in\n");
+    const ran = run([
+      "sh",
+      "-c",
+      'read line; echo $line; echo "$RAFT_WATCH_KEY"; echo no >&2; exit 7',
+    ], "in\n");
     assert.deepEqual([ran.stdout, ran.stderr, ran.status], ["in\na\n", "no\n", 7]);
   });
 

@@ -19,7 +19,7 @@ import {
 import { loadFunction } from "../../../../../src/base/runtime/shared/foreign.ts";
 import { isOnlyDescriptorOnLinux } from "../../../../../src/base/runtime/shared/process/system_calls.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
-import { needsExt4 } from "../../../../kit/tools.ts";
+import { needsExt4, needsTool } from "../../../../kit/tools.ts";
 
 /** The last step leaves 5 bytes. */
 const BYTES = LARGE_FILE_BYTES + STEP_BYTES + 5;
@@ -137,14 +137,18 @@ describe("removing a large file", () => {
     assert.equal(file.size(), BYTES);
   });
 
-  it("keeps the file intact for a reader in another process", { skip }, async () => {
-    using file = largeFile();
-    const reader = spawn("sh", ["-c", 'exec 3<"$0"; echo open; read line; wc -c <&3', file.path]);
-    await once(reader.stdout, "data");
-    const counted = once(reader.stdout, "data");
-    await remove(file.path).finally(() => reader.stdin.end());
-    assert.equal(Number(String(await counted)), BYTES);
-  });
+  it(
+    "keeps the file intact for a reader in another process",
+    { skip: skip || needsTool("wc") },
+    async () => {
+      using file = largeFile();
+      const reader = spawn("sh", ["-c", 'exec 3<"$0"; echo open; read line; wc -c <&3', file.path]);
+      await once(reader.stdout, "data");
+      const counted = once(reader.stdout, "data");
+      await remove(file.path).finally(() => reader.stdin.end());
+      assert.equal(Number(String(await counted)), BYTES);
+    },
+  );
 
   it("does not wait until another lease on the file ends", { skip }, async () => {
     using file = largeFile();

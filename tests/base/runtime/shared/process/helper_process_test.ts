@@ -21,7 +21,7 @@ describe("startSystemHelper", () => {
       return text;
     })();
     // Block the event loop until the partner has closed the channel.
-    while (!existsSync(gone)) spawnSync("sleep", ["0.01"]);
+    while (!existsSync(gone)) spawnSync("sh", ["-c", ":"]);
     pipe.write("nobody hears this");
     assert.equal(await received, "last words");
     pipe.close();

@@ -15,7 +15,7 @@ describe("startScript", () => {
       // The shell keeps only the output open, and writes to it after the script's process has ended.
       const script = `
       const [, output] = JSON.parse(process.env.SCRIPT_PIPES);
-      const command = "while kill -0 " + process.pid + "; do :; done; head -c 3000000 /dev/zero";
+      const command = "while kill -0 " + process.pid + "; do :; done; printf %3000000s x";
       const stdio = ["ignore", output === 1 ? "inherit" : output, "ignore"];
       process.getBuiltinModule("node:child_process").spawn("sh", ["-c", command], { stdio });
       process.kill(process.pid, "SIGKILL");`;
