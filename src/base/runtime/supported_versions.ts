@@ -14,7 +14,8 @@ type Version = readonly [major: number, minor: number, patch: number];
 
 /** `engines` in package.json and the table in docs/guides/install.md must match these versions. */
 const SUPPORTED_FROM: Readonly<Record<RuntimeName, Version>> = {
-  Node: [26, 10, 0],
+  // In 26.10, `node:ffi` cannot call a function by its address.
+  Node: [26, 15, 1],
   Deno: [2, 9, 9],
   Bun: [1, 5, 0],
 };

@@ -15,7 +15,7 @@ const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.m
 describe("checkRuntimeVersion", () => {
   it("rejects older versions", () => {
     const unsupported = [
-      ...["20.20.2", "24.4.0", "25.9.0", "26.0.0"].map(onNode),
+      ...["20.20.2", "24.4.0", "25.9.0", "26.0.0", "26.10.0"].map(onNode),
       ...["1.46.3", "2.6.2", "2.9.8"].map(onDeno),
       ...["1.2.0", "1.4.5"].map(onBun),
     ];
@@ -27,7 +27,7 @@ describe("checkRuntimeVersion", () => {
 
   it("accepts the minimum versions, later versions and unknown runtimes", () => {
     const supported = [
-      ...["26.10.0", "26.15.1", "100.0.0-nightly"].map(onNode),
+      ...["26.15.1", "26.16.0", "100.0.0-nightly"].map(onNode),
       ...["2.9.9", "2.10.0", "3.0.0+abc"].map(onDeno),
       ...["1.5.0", "1.10.0-canary.1", "unknown"].map(onBun),
       {},
