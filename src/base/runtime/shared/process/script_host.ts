@@ -15,6 +15,10 @@ const parent = Number(process.env["SCRIPT_PARENT"]);
 const [input, output] = JSON.parse(process.env["SCRIPT_PIPES"] ?? "[0, 1]") as [number, number];
 export const scriptFile: string = process.env["SCRIPT_FILE"]!;
 export const scriptArgs: readonly string[] = JSON.parse(process.env["SCRIPT_ARGS"] ?? "[]");
+/** The numbers that the `descriptors` of `ScriptOptions` have in this process. */
+export const scriptDescriptors: readonly number[] = JSON.parse(
+  process.env["SCRIPT_DESCRIPTORS"] ?? "[]",
+);
 
 /** The runtime frees some memory only between turns of the event loop. */
 const READS_PER_TURN = 64;

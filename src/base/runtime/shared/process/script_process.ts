@@ -19,6 +19,8 @@ export interface ScriptOptions {
   readonly watchdog?: string;
   /** The folder that contains `proc` and `sys`. Without it, the watchdog ignores the node's limit. */
   readonly systemRoot?: string | undefined;
+  /** Open files that the script inherits. */
+  readonly descriptors?: readonly number[] | undefined;
   /** The caller may keep the chunk. */
   onData(chunk: Uint8Array): void;
   /** Called once, after the last chunk. After a bus error, the reason is `SIGBUS` everywhere. */
@@ -119,9 +121,13 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const [program, ...args] = evalCommand();
   const file = paths.resolve(options.file);
   const inherited = INHERITED.map((name) => [name, process.env[name]]).filter(([, value]) => value);
+  const { descriptors = [] } = options;
+  const pipes: ("pipe" | "ignore")[] = INPUT === 0
+    ? ["pipe", "pipe", "pipe"]
+    : ["ignore", "ignore", "pipe", "pipe", "pipe"];
   const child = childProcess.spawn(program, [...args, "eval(process.env.SCRIPT)", options.name], {
     cwd: paths.dirname(file),
-    stdio: INPUT === 0 ? "pipe" : ["ignore", "ignore", "pipe", "pipe", "pipe"],
+    stdio: [...pipes, ...descriptors],
     env: {
       ...Object.fromEntries(inherited),
       ...IS_TESTED_BUN && JIT_SETTINGS,
@@ -129,6 +135,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
       SCRIPT_FILE: file,
       SCRIPT_ARGS: JSON.stringify(options.args),
       SCRIPT_PIPES: JSON.stringify([INPUT, OUTPUT]),
+      SCRIPT_DESCRIPTORS: JSON.stringify(descriptors.map((_, at) => pipes.length + at)),
       SCRIPT_PARENT: String(process.pid),
       ...options.watchdog && { SCRIPT_WATCHDOG: options.watchdog },
       ...options.systemRoot && { SCRIPT_SYSTEM_ROOT: options.systemRoot },
