@@ -415,6 +415,16 @@ struct StatusAnswer {
 
   secret @53 :SecretStatus;
   # Null unless the node has a cluster secret.
+
+  sqlPageCheck @54 :SqlPageCheck;
+  # Null if the node does not run the SQL store, or if SQLite has not yet tested the check.
+}
+
+struct SqlPageCheck {
+  # Whether SQLite verifies the checksum of every page that it reads.
+
+  missingReason @0 :Text;
+  # Why the check is not active. Empty if it is active.
 }
 
 struct SecretStatus {

@@ -13,8 +13,10 @@ import { paths } from "../../base/runtime/lazy_builtins.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
+import { PageCheck } from "../../stores/sql/pages/page_check.ts";
 import { DEFAULT_SQL_LIMITS, type SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
 import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
+import { createSharedTables } from "../../stores/sql/sqlite/shared_tables.ts";
 import { requireSqlite, startSqliteProcess } from "../../stores/sql/sqlite/start_process.ts";
 import { SqlWithKeys } from "./sql_with_keys.ts";
 
@@ -59,8 +61,8 @@ export function sqlStore(
     else if (typeof value !== "boolean") throw invalidArgument(name, value, "true or false");
   }
   const files = requireSqlite(extensions);
-  const start: StartSqlProcess = (path, listener) =>
-    startSqliteProcess(path, listener, files, quotedStrings);
+  const start: StartSqlProcess = (path, listener, pageCheck) =>
+    startSqliteProcess(path, listener, pageCheck, { extensions: files, quotedStrings });
   const all = {
     ...DEFAULT_SQL_LIMITS,
     ...Object.fromEntries(given),
@@ -70,6 +72,7 @@ export function sqlStore(
   const extensionNames = files.map((file) => paths.basename(file));
   return Object.assign(new SqlWithKeys(start, all), {
     extensionNames,
+    pageCheck: new PageCheck(createSharedTables),
     quotedStrings,
     [SQL_ROUTES]: serveHrana,
   });

@@ -69,8 +69,13 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     this.limits = limits;
   }
 
-  get statusFields(): Pick<NodeStatus, "sqlExtensions"> {
-    return { sqlExtensions: { names: this.extensionNames } };
+  get statusFields(): Pick<NodeStatus, "sqlExtensions" | "sqlPageCheck"> {
+    const { hasPassed, missingReason } = this.pageCheck;
+    const isKnown = hasPassed || missingReason !== null;
+    return {
+      sqlExtensions: { names: this.extensionNames },
+      ...isKnown && { sqlPageCheck: { missingReason: missingReason ?? "" } },
+    };
   }
 
   /** The size that an incomplete change will shrink the database to. Its first page records that. */

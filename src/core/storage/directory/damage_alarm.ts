@@ -1,7 +1,7 @@
 /**
- * The file `sql_alarm`. SQLite reads the database without our checksums, so a leader can replicate
- * a change that it derived from a damaged page. A rebuild of the node's files does not undo that
- * change, so the alarm is stored outside those files until an operator clears it.
+ * The file `sql_alarm`. If SQLite runs without the page check, a leader can replicate a change that
+ * it derived from a damaged page. A rebuild of the node's files does not undo that change, so the
+ * alarm is stored outside those files until an operator clears it.
  *
  * The damage can come from a full disk, which has no space for the new record either. An empty
  * marker file then keeps the alarm across a restart, because it needs no data block.
@@ -25,10 +25,10 @@ const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
 export class DamageAlarm {
   readonly directory: DataDirectory;
   readonly clock: Clock;
-  /** On the monotonic clock. It is infinite while the node serves SQL. */
+  /** On the monotonic clock. It is infinite while the node serves SQL without the page check. */
   servedUntilMs = -Infinity;
   readonly record = {
-    /** Empty if the node has served no SQL since its last good check began. */
+    /** Empty if the node has served no unchecked SQL since its last good check began. */
     servedSince: "",
     /** When the node last began to serve SQL, or empty if it did so as a follower. */
     ledSince: "",
@@ -67,10 +67,12 @@ export class DamageAlarm {
     this.onDamage();
   }
 
-  beginServing(role: "leader" | "follower"): Promise<void> {
-    this.servedUntilMs = Infinity;
+  /** With `checksPages`, SQLite cannot use a damaged page, so later damage raises no alarm. */
+  beginServing(role: "leader" | "follower", checksPages: boolean): Promise<void> {
     const now = dateOf(this.clock);
     const ledSince = role === "leader" ? now : "";
+    if (checksPages) return this.#save({ ledSince });
+    this.servedUntilMs = Infinity;
     return this.#save({ servedSince: this.record.servedSince || now, ledSince });
   }
 

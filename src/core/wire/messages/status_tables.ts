@@ -187,6 +187,8 @@ const SECRET = structCodec(layouts.clientSecretStatusLayout, { file: text });
 
 const SQL_EXTENSIONS = structCodec(layouts.clientSqlExtensionsLayout, { names: texts });
 
+const SQL_PAGE_CHECK = structCodec(layouts.clientSqlPageCheckLayout, { missingReason: text });
+
 const REVOCATIONS = structCodec<NonNullable<NodeStatus["revocations"]>>(
   layouts.clientRevocationStatusLayout,
   {
@@ -267,6 +269,7 @@ export const STATUS = structCodec<StatusFields>(layouts.clientStatusAnswerLayout
   revocations: optionalStruct(REVOCATIONS),
   runsSql: optional(bool, false),
   sqlExtensions: optionalStruct(SQL_EXTENSIONS),
+  sqlPageCheck: optionalStruct(SQL_PAGE_CHECK),
   archive: optionalStruct(ARCHIVE),
   secret: optionalStruct(SECRET),
   targetVoters: optional(integer, 0),

@@ -132,12 +132,13 @@ export class DatabaseRunner {
   }
 
   /**
-   * Verifies the page checksums before SQLite opens the file, because SQLite does not check them.
+   * Verifies the page checksums before SQLite opens the file, if SQLite lacks the page check.
    * That takes long for a large file, and ordinary calls go to the leader meanwhile. If a call cannot
    * wait, this returns early and the check continues in the background.
    */
   async #checkFile(files: PageFiles, database: FollowerDatabase): Promise<void> {
     const { host, host: { clock }, machine } = this.#parts;
+    if (machine.pageCheck.missingReason === null) return;
     const last = this.#lastUse;
     if (last?.files === files && clock.nowMs() - last.endedAtMs < RECHECK_MS) return;
     let isChecked = false;

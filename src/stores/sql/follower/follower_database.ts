@@ -113,9 +113,11 @@ export class FollowerDatabase {
    */
   async run(): Promise<void> {
     const files = this.#files;
-    const { machine } = this.#parts;
+    const { machine, machine: { pageCheck } } = this.#parts;
     const { damageAlarm, clock } = files.context;
     await files.removeWal();
+    const hasSkippedFileCheck = pageCheck.missingReason === null;
+    pageCheck.open();
     await files.flush();
     if (this.isEnded) return;
     const scheduler = this.scheduler = new Scheduler(this.#parts, {
@@ -126,13 +128,19 @@ export class FollowerDatabase {
       // process with the write lock. Ending is enough, because the next read opens a new instance.
       // Before the database is ready (`#wal` is null), the request counts as a failed start.
       restart: () => this.end(this.#wal ? null : new Error(NOT_STARTED)),
+      onDamage: (damage) => {
+        this.end();
+        files.examineDamage(damage);
+      },
     });
     const watchdog = new Watchdog(this.#parts, files, scheduler);
     try {
       const wal = await this.#openWal();
-      // SQLite does not verify the node's page checksums. The alarm records when SQLite uses the
-      // file, so that it can report the affected period if damage is found later.
-      await damageAlarm?.beginServing("follower");
+      // database_runner.ts has expected the page check, but its self-test can fail.
+      if (hasSkippedFileCheck && !pageCheck.isActive) void machine.checkFiles();
+      // Without the page check, the alarm records when SQLite uses the file, so that it can report
+      // the affected period if damage is found later.
+      await damageAlarm?.beginServing("follower", pageCheck.isActive);
       // `#openWal` has left a fake first page in the WAL, so the real one must be published.
       this.#unpublishedPages.add(FIRST_PAGE);
       machine.changedPages = { add: (number) => this.#addUnpublishedPage(number) };
@@ -260,11 +268,11 @@ export class FollowerDatabase {
    * that no reader can rebuild the WAL's index (the `-shm` file) while the node writes it.
    */
   async #openWal(): Promise<WalWriter> {
-    const { syncs } = this.#files;
+    const { syncs, pageCheck } = this.#files;
     const locked = await this.#runInLockHolder(LOCK_STREAM, "BEGIN IMMEDIATE");
     if (locked?.stream !== "writing") throw new Error("SQLite did not take its write lock");
     await this.#files.openWal((error) => this.end(error));
-    const wal = new WalWriter(syncs.wal!.file, syncs.walIndex!.file);
+    const wal = new WalWriter(syncs.wal!.file, syncs.walIndex!.file, pageCheck);
     // The node writes the index as a file, but SQLite reads it through a memory mapping. If SQLite
     // missed or rejected those writes, reads would return old data. As a test, publish an empty
     // database with a random user version, which SQLite must read back.

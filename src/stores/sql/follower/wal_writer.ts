@@ -17,9 +17,11 @@
 import { assert } from "../../../base/assert.ts";
 import { isSameBytes, joinBytes } from "../../../base/bytes.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
+import type { PageCheck } from "../pages/page_check.ts";
 import {
   FRAME_BYTES,
   FRAME_HEADER_BYTES,
+  headerBlockOf,
   WAL_HEADER_BYTES,
   walChecksum,
 } from "../pages/wal_format.ts";
@@ -47,12 +49,14 @@ export class WalWriter {
   #frames = 0;
   readonly #walFile: File;
   readonly #indexFile: File;
+  readonly #pageCheck: PageCheck;
   readonly #index = new Uint8Array(INDEX_BYTES);
   readonly #words = new Uint32Array(this.#index.buffer);
   readonly #hashTable = new Uint16Array(this.#index.buffer, HASH_TABLE_AT);
   readonly #headersInFile = new Uint8Array(2 * HEADER_BYTES);
 
-  constructor(walFile: File, indexFile: File) {
+  constructor(walFile: File, indexFile: File, pageCheck: PageCheck) {
+    this.#pageCheck = pageCheck;
     this.#walFile = walFile;
     this.#indexFile = indexFile;
   }
@@ -74,6 +78,7 @@ export class WalWriter {
    */
   commit(numbers: Iterable<number>, read: (number: number) => Uint8Array, pageCount: number): void {
     const position = WAL_HEADER_BYTES + this.#frames * FRAME_BYTES;
+    const firstBlock = headerBlockOf(this.#frames);
     const parts: Uint8Array[] = [];
     for (const number of numbers) {
       // The database has shrunk since this page changed, so the page no longer exists.
@@ -82,6 +87,7 @@ export class WalWriter {
       this.#addToIndex(number);
     }
     this.#walFile.write([joinBytes(parts)], position);
+    this.#pageCheck.onWalWritten(firstBlock, parts);
     this.#indexFile.write([this.#index.subarray(PAGE_NUMBERS_AT)], PAGE_NUMBERS_AT);
     // Before the first commit, the file still has the headers that SQLite wrote.
     if (this.commits > 0) this.#requireOwnHeaders();

@@ -13,7 +13,8 @@ import { SPACE_CHECK_BYTES } from "../../../base/limits.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import { WatchedFailureError } from "../pages/file_syncs.ts";
-import type { PageFiles } from "../pages/page_files.ts";
+import { DamagedPageError, type PageFiles } from "../pages/page_files.ts";
+import type { Damage } from "../protocol/block_checksums.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
@@ -34,7 +35,7 @@ const CHECKPOINT_BYTES = 32 * 1024 * 1024;
 /** The range of the WAL's size at which the readers that block a checkpoint are ended. */
 const BLOCKED_WAL_BYTES_MIN = 64 * 1024 * 1024;
 const BLOCKED_WAL_BYTES_MAX = 1024 * 1024 * 1024;
-/** A larger database is served while its check continues. */
+/** Without the page check, a larger database is served while its check continues. */
 const CHECK_WAIT_MS = 50;
 const START_TIMEOUT_MS = 30_000;
 
@@ -44,28 +45,32 @@ const LEADERSHIP_CODES = ["not_leader", "leadership_lost", "no_quorum", "shutdow
 export class OpenDatabase {
   readonly scheduler: Scheduler;
   isEnded = false;
+  /** True if the database has ended because of a damaged page, which no result has used. */
+  hasMetDamage = false;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #committer: Committer;
   #wake: () => void = () => {};
   #flushInProgress: Promise<void> | null = null;
+  /** The blocks that the processes have rejected. */
+  readonly #damages: Damage[] = [];
   /** The end of the WAL at the last attempt of a checkpoint. */
   #lastCheckpointPosition = EMPTY_WAL;
 
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    const failed = (error: unknown): void => {
-      // The discarded writes start again, and wait for the space.
-      const mayRetry = lacksSpace(error) && parts.host.diskSpace?.isFreeingSpace();
-      this.end(mayRetry ? null : toWriteFailure(error));
-    };
-    this.#committer = new Committer(parts, files, failed);
+    files.pageCheck.open();
+    this.#committer = new Committer(parts, files, (error) => this.#onCommitFailure(error));
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
       afterWriteTask: (position) => this.#checkpointIfDue(position),
       restart: () => this.end(),
+      onDamage: (damage) => {
+        this.#damages.push(damage);
+        this.#endAfterDamage();
+      },
     });
   }
 
@@ -90,7 +95,9 @@ export class OpenDatabase {
       await Promise.all(ends.map((end) => end?.catch(this.#parts.host.stopIfAssertion)));
       const { damageAlarm, clock } = this.#files.context;
       if (damageAlarm?.servedUntilMs === Infinity) damageAlarm.servedUntilMs = clock.nowMs();
-      void this.#parts.machine.checkFiles();
+      // A rebuild leaves the outcome of a proposal unknown, so it starts after the committer's end.
+      for (const damage of this.#damages) this.#files.examineDamage(damage);
+      if (!this.#files.pageCheck.isActive) void this.#parts.machine.checkFiles();
       await this.#files.removeWal();
     }
   }
@@ -106,6 +113,24 @@ export class OpenDatabase {
     this.#committer.stop();
     this.scheduler.stop(writeFailure);
     this.#wake();
+  }
+
+  /** The discarded requests start again, with a new WAL. */
+  #endAfterDamage(): void {
+    this.hasMetDamage = true;
+    this.end();
+  }
+
+  #onCommitFailure(error: unknown): void {
+    const { host } = this.#parts;
+    const isOldSqlite = error instanceof WalMismatchError && this.scheduler.mayLackChecksums;
+    if (error instanceof DamagedPageError && this.#files.pageCheck.isActive && !isOldSqlite) {
+      host.warn(`Cannot replicate a SQL change: ${error.message}`, "sql_page_damaged");
+      return this.#endAfterDamage();
+    }
+    // The discarded writes start again, and wait for the space.
+    const mayRetry = lacksSpace(error) && host.diskSpace?.isFreeingSpace();
+    this.end(mayRetry ? null : toWriteFailure(error));
   }
 
   #onWalFailure(error: Error): void {
@@ -127,12 +152,10 @@ export class OpenDatabase {
 
   async #open(): Promise<void> {
     const { host: { clock }, machine } = this.#parts;
-    const checked = Promise.race([machine.checkFiles(), sleep(clock, CHECK_WAIT_MS)]);
+    const { context: { damageAlarm }, pageCheck } = this.#files;
     await new Promise<void>((written, failed) => {
       this.#startFlush(this.#files.flush({ written }).catch(failed));
     });
-    await checked;
-    if (!this.isEnded) await this.#files.context.damageAlarm?.beginServing("leader");
     const { pool } = this.scheduler;
     const timer = clock.setTimer(() => this.end(), START_TIMEOUT_MS);
     // An empty checkpoint proves that SQLite runs, and creates the WAL before any reader starts.
@@ -142,6 +165,10 @@ export class OpenDatabase {
     });
     clock.clearTimer(timer);
     if (!pool.writer.hasReported) throw new Error("the SQLite process did not start");
+    if (!pageCheck.isActive) {
+      await Promise.race([machine.checkFiles(), sleep(clock, CHECK_WAIT_MS)]);
+    }
+    if (!this.isEnded) await damageAlarm?.beginServing("leader", pageCheck.isActive);
     await this.#files.openWal((error) => this.#onWalFailure(error));
     machine.onOversized = () => this.#checkpointIfDue(this.scheduler.writtenPosition, 0);
   }

@@ -299,7 +299,7 @@ export class ProcessPool {
   }
 
   #startWorker(purpose: ReaderPurpose | "writes"): Worker {
-    const { host: { clock }, startProcess } = this.#parts;
+    const { host: { clock }, machine, startProcess } = this.#parts;
     const process = startProcess(this.#databasePath, {
       reported: (report) => {
         const nowMs = clock.nowMs();
@@ -322,7 +322,7 @@ export class ProcessPool {
         this.#listener.exited(worker, reason);
         if (this.workers.size === 0) this.#onPoolEmpty();
       },
-    });
+    }, machine.pageCheck.settings);
     const worker: Worker = {
       purpose,
       process,

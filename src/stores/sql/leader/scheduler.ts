@@ -13,6 +13,7 @@ import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { parseShortage } from "../../../base/runtime/shared/process/memory_shortage.ts";
 import { MemoryBudgets } from "../../../base/runtime/memory_budgets.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
+import { type Damage, parseDamage } from "../protocol/block_checksums.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
@@ -77,6 +78,8 @@ interface SchedulerOwner {
   afterWriteTask(position: WalPosition): void;
   /** Discards the WAL, and restarts all processes. It must call `stop`. */
   restart(): void;
+  /** A process has read a damaged block, and has ended. It must call `stop`. */
+  onDamage(damage: Damage): void;
 }
 
 export class Scheduler {
@@ -86,6 +89,8 @@ export class Scheduler {
   readonly endReasons: EndReasons = new EndReasons();
   /** The end of the WAL after the last reported task that had the write lock. */
   writtenPosition: WalPosition = EMPTY_WAL;
+  /** True after an old SQLite may have written frames without checksums, which is no damage. */
+  mayLackChecksums = false;
   readonly #queues = {
     /** These writes have had the lock before, so they go first. */
     skippedWrites: new ArrayQueue<Job>(),
@@ -452,11 +457,13 @@ export class Scheduler {
   #onReport(worker: Worker, task: Task, report: SqlReport, ranMs: number): void {
     const { job, mayWrite } = task;
     const { position } = report;
+    this.#parts.machine.pageCheck.onReport(report.checksPages === true);
     // A failure stops the scheduler, which then discards the report's results and commits.
     if (report.arrivedWithPrevious !== true) this.#parts.machine.files.checkWriteBacks();
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     const isRebuilt = position.commits === 0 && position.frames > 0;
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
+    if (report.mayLackChecksums) this.mayLackChecksums = true;
     if (report.hasAnalyzed) this.replaceConnections();
     if (report.suspectsDamage) void this.#parts.machine.checkFiles();
     if (report.suspectsFullDisk) this.#checkSpaceAfter(report);
@@ -662,14 +669,20 @@ export class Scheduler {
   }
 
   #onWorkerExit(worker: Worker, reason: string): void {
-    if (!worker.isKilled) {
-      this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
+    const { host, machine } = this.#parts;
+    const damage = parseDamage(reason);
+    if (damage !== null) {
+      host.warn(`${reason}: check the disk`, "sql_page_damaged");
+      this.#owner.onDamage(damage);
+    } else if (!worker.isKilled) {
+      machine.pageCheck.onUnexpectedExit(reason);
+      host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       worker.hasYielded = worker.killCause === null && parseShortage(reason) !== null;
       const hasOtherCalls = this.#isBusy || worker.tasks.length > 1;
-      const busyBytes = hasOtherCalls ? this.#parts.host.memory?.ownBytes() ?? 0 : 0;
+      const busyBytes = hasOtherCalls ? host.memory?.ownBytes() ?? 0 : 0;
       // The statement may have caused the crash, so it does not run again.
       blameRunningTask(worker, processEnded(reason, busyBytes));
-      if (reason === BUS_ERROR) this.#parts.machine.files.context.checkSpace?.();
+      if (reason === BUS_ERROR) machine.files.context.checkSpace?.();
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.
     if (this.mayBeWriting(worker)) this.#owner.restart();

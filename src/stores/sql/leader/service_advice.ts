@@ -193,6 +193,12 @@ export const WAL_MISMATCH: SqlFailure = unavailable(
   "SQLite's write-ahead log does not match its index",
 );
 
+export const REPEATED_DAMAGE: SqlFailure = {
+  code: "UNAVAILABLE",
+  message: "Every attempt to run the request met a damaged page on the leader's disk. " +
+    `${ROLLED_BACK} Check that disk, and move the leadership with raft transfer.`,
+};
+
 /** Replaces `WAL_MISMATCH` for a transaction that would fail in the same way again. */
 export const OLD_SQLITE: SqlFailure = {
   code: "TRANSACTION_TOO_LARGE",

@@ -57,6 +57,8 @@ export interface PipelineCall {
   needsIdleProcess: boolean;
   /** True after a process has run out of memory during the call. It then runs once more. */
   hasLackedMemory?: boolean;
+  /** The number of attempts that were discarded because of a damaged page. */
+  damagedAttempts?: number;
   /** A probe finds out whether the call starts with a write, while all reading processes are busy. */
   probe: "none" | "wanted" | "done";
   reply(reply: Uint8Array | SqlFailure, error?: SqlReport["error"]): void;

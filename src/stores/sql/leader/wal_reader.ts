@@ -10,7 +10,7 @@ import { getUint32, getUint32BigEndian } from "../../../base/bytes.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import { pageChecksum } from "../pages/page_change.ts";
-import type { PageFiles } from "../pages/page_files.ts";
+import { DamagedPageError, type PageFiles } from "../pages/page_files.ts";
 import { SLICE_PAGES, sliceFrom } from "../pages/page_slices.ts";
 import {
   CHECKSUM_BYTES,
@@ -39,7 +39,7 @@ export interface WalPage {
 type PageVisitor = (pages: readonly WalPage[]) => Promise<void> | undefined;
 
 /** A frame that the WAL's index lists is missing or incomplete. */
-export class WalMismatchError extends Error {}
+export class WalMismatchError extends DamagedPageError {}
 
 export class WalReader {
   readonly #files: PageFiles;
@@ -58,6 +58,8 @@ export class WalReader {
     const file = this.#file ?? await this.#open();
     const first = to.frames - framesBetween(from, to);
     if (first === 0) this.#lastFrames.clear();
+    // With the page check, no change can derive from a damaged page.
+    const verifiesOldPages = !this.#files.pageCheck.isActive;
     let pageCount: number | null = null;
     /** The checksum at the start of the later slice, which was read in the previous step. */
     let boundary: WalChecksum | null = null;
@@ -79,7 +81,7 @@ export class WalReader {
         const number = getUint32BigEndian(frames, at);
         const hasNewerFrame = this.#lastFrames.frameOf(number) > first;
         if (number > pageCount || hasNewerFrame) continue;
-        this.#verifyLastFrame(number);
+        if (verifiesOldPages) this.#verifyLastFrame(number);
         const bytes = frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES);
         const checksum = pageChecksum(number, bytes);
         this.#lastFrames.set(number, frame, checksum);
@@ -89,7 +91,8 @@ export class WalReader {
       if (pending !== undefined) await pending;
     }
     if (pageCount === null || pageCount === 0) throw walIndexMismatchError();
-    if (pageCount < this.#files.state.pageCount) await this.#verifyPagesAfter(pageCount);
+    const isShrinking = pageCount < this.#files.state.pageCount;
+    if (isShrinking && verifiesOldPages) await this.#verifyPagesAfter(pageCount);
     return pageCount;
   }
 
@@ -144,7 +147,7 @@ export class WalReader {
     }
   }
 
-  /** SQLite has read the frame without a checksum, and may have copied damage from it. */
+  /** Without the page check, SQLite may have copied damage from the frame. */
   #verifyLastFrame(number: number): void {
     const frame = this.#lastFrames.frameOf(number);
     if (frame === 0) return;
@@ -205,7 +208,9 @@ function verifyFrames(frames: Uint8Array, salt: number, checksumBefore: WalCheck
 
 function requireSameChecksum(computed: WalChecksum, stored: WalChecksum): void {
   if (computed[0] === stored[0] && computed[1] === stored[1]) return;
-  throw new Error("a page in SQLite's write-ahead log is corrupt; check the leader's disk");
+  throw new DamagedPageError(
+    "a page in SQLite's write-ahead log is corrupt; check the leader's disk",
+  );
 }
 
 function checksumAt(bytes: Uint8Array, at: number): WalChecksum {

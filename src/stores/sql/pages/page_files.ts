@@ -25,12 +25,14 @@ import {
   NoSpaceError,
 } from "../../../core/storage/storage_errors.ts";
 import { truncateInSteps } from "../../../core/storage/sync_file.ts";
+import type { Damage } from "../protocol/block_checksums.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { BulkWrites } from "./bulk_writes.ts";
 import { FileSyncs, type SyncedFile } from "./file_syncs.ts";
 import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
+import { PageCheck } from "./page_check.ts";
 import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
 import { PageLoader } from "./page_loader.ts";
 import { PageReader } from "./page_reader.ts";
@@ -45,6 +47,9 @@ const RECORD = "record";
 const LARGE_FLUSH_BYTES = 32 * 1024 * 1024;
 
 const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
+
+/** A page or a frame does not have its checksum. */
+export class DamagedPageError extends Error {}
 
 /** Hooks for a flush while SQLite has the database open, or is about to open it. */
 export interface FlushHooks {
@@ -69,6 +74,7 @@ export class PageFiles {
   readonly syncs: FileSyncs;
   readonly flushLag: FlushLag;
   readonly bulkWrites: BulkWrites;
+  readonly pageCheck: PageCheck;
   /** Must end every use of the files by SQLite. It is called before the damage is reported. */
   onFailedSync: () => void = () => {};
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
@@ -96,9 +102,10 @@ export class PageFiles {
     context: PersistentContext,
     database: File,
     journal: { readonly file: File; readonly bytes: number },
-    assertions: PageAssertions,
+    { assertions, pageCheck }: { assertions: PageAssertions; pageCheck: PageCheck },
   ) {
     this.context = context;
+    this.pageCheck = pageCheck;
     this.#databaseFile = database;
     this.syncs = new FileSyncs(database, journal.file, {
       onFailure: (error) => this.#reportFailedSync(error),
@@ -120,14 +127,18 @@ export class PageFiles {
   static async open(
     context: PersistentContext,
     assertions: PageAssertions,
-    mode: "read" | "write" = "write",
+    options: { readonly mode?: "read" | "write"; readonly pageCheck?: PageCheck } = {},
   ): Promise<PageFiles> {
+    const { mode = "write", pageCheck = new PageCheck() } = options;
     const { files, dataPath } = context;
     const journalBytes = await files.size(`${dataPath}/${JOURNAL}`) ?? 0;
     const database = await files.open(`${dataPath}/${DATABASE}`, mode);
     try {
       const file = await files.open(`${dataPath}/${JOURNAL}`, mode);
-      return new PageFiles(context, database, { file, bytes: journalBytes }, assertions);
+      return new PageFiles(context, database, { file, bytes: journalBytes }, {
+        assertions,
+        pageCheck,
+      });
     } catch (error) {
       await database.close();
       throw error;
@@ -212,6 +223,7 @@ export class PageFiles {
 
   /** SQLite's WAL is never needed after its processes have ended, and may have uncommitted pages. */
   async removeWal(): Promise<void> {
+    this.pageCheck.close();
     // Windows cannot delete a file that is open.
     await this.syncs.closeWal();
     for (const suffix of ["-wal", "-shm"]) {
@@ -251,6 +263,19 @@ export class PageFiles {
     const bytes = this.journal.read(page);
     if (bytes !== page.content) this.verifyPageChecksum(number, bytes, page.checksum);
     return bytes;
+  }
+
+  /**
+   * Starts a rebuild if the block that SQLite has rejected is the node's only copy of a page. The WAL
+   * and the older versions of dirty pages are replaced anyway before SQLite runs again.
+   */
+  examineDamage({ file, index }: Damage): void {
+    if (file !== "database" || this.#isClosed) return;
+    try {
+      this.read(index);
+    } catch (error) {
+      this.context.reportDamage(error);
+    }
   }
 
   /** Reads all pages in the background. Concurrent callers share one pass. */
@@ -374,6 +399,7 @@ export class PageFiles {
     try {
       if (await hooks.beforeWrite?.() === false) return false;
       await this.#writeChangedPages(state);
+      this.pageCheck.onDatabaseWritten(state.checksums);
       hooks.written?.();
       return true;
     } finally {
@@ -392,7 +418,9 @@ export class PageFiles {
   /** Records that the leader proposes a change, which SQLite may have derived from unsynced pages. */
   noteProposal(): void {
     const wallMs = this.context.clock.wallMs();
-    for (const file of this.#unsyncedFiles) file?.noteProposal(wallMs);
+    // The page check detects a lost page, but does not cover the WAL's index.
+    const unchecked = this.pageCheck.isActive ? [this.syncs.walIndex] : this.#unsyncedFiles;
+    for (const file of unchecked) file?.noteProposal(wallMs);
   }
 
   /** Only a flush writes the database file, and it ends with a sync. */
@@ -432,6 +460,7 @@ export class PageFiles {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.pageCheck.close();
     await this.#closeIfUnused();
   }
 
@@ -501,7 +530,9 @@ export class PageFiles {
   verifyPageChecksum(number: number, bytes: Uint8Array, checksum: number): void {
     if (pageChecksum(number, bytes) === checksum) return;
     const { dataPath } = this.context;
-    const error = new Error(`Page ${number} of the SQL database in "${dataPath}" is corrupt`);
+    const error = new DamagedPageError(
+      `Page ${number} of the SQL database in "${dataPath}" is corrupt`,
+    );
     if (!this.#isClosed) this.context.reportDamage(error);
     throw error;
   }

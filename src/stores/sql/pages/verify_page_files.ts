@@ -18,7 +18,7 @@ export async function verifyPageFiles({ files, clock }: Runtime, path: string): 
     let pages: PageFiles | undefined;
     try {
       const { state } = decodeRecord(record = await readRecord());
-      pages = await PageFiles.open(context, new PageAssertions(), "read");
+      pages = await PageFiles.open(context, new PageAssertions(), { mode: "read" });
       pages.journal.adopt(state.dirtyPages);
       for (; at <= state.pageCount; at += SLICE_PAGES) pages.readSlice(at, state);
       break;

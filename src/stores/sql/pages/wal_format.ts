@@ -14,6 +14,22 @@ export const CHECKSUM_BYTES = 8;
 /** A frame's checksum covers its page, and this many bytes at the start of its header. */
 export const COVERED_HEADER_BYTES = 8;
 
+/** Returns the index of a frame's header among the WAL's blocks. `frame` counts from 0. */
+export function headerBlockOf(frame: number): number {
+  return 2 * frame + 1;
+}
+
+/** The blocks of the page check are the WAL's header, and the header and the page of each frame. */
+export function walBlockAt(position: number): { index: number; start: number; length: number } {
+  if (position < WAL_HEADER_BYTES) return { index: 0, start: 0, length: WAL_HEADER_BYTES };
+  const frame = Math.floor((position - WAL_HEADER_BYTES) / FRAME_BYTES);
+  const index = headerBlockOf(frame);
+  const start = WAL_HEADER_BYTES + frame * FRAME_BYTES;
+  const pageStart = start + FRAME_HEADER_BYTES;
+  if (position < pageStart) return { index, start, length: FRAME_HEADER_BYTES };
+  return { index: index + 1, start: pageStart, length: PAGE_BYTES };
+}
+
 export type WalChecksum = readonly [first: number, second: number];
 
 /**

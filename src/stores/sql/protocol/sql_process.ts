@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { PageCheckSettings } from "./block_checksums.ts";
 
 /** A task that takes this long holds up the tasks behind it, so they should run elsewhere. */
 export const STALL_MS = 200;
@@ -96,6 +97,8 @@ export interface SqlReport {
   readonly storedSql: string;
   /** The pages changed by the pipeline's largest transaction. A lower bound if that is still open. */
   readonly transactionPages: number;
+  /** True if the process has passed its self-test, and verifies every page that it reads. */
+  readonly checksPages?: boolean;
   /** True if SQLite has failed with an error that can mean a damaged file. */
   readonly suspectsDamage: boolean;
   /** True if SQLite has failed with an error that can mean a full disk or an exceeded quota. */
@@ -139,4 +142,8 @@ export interface SqlProcessListener {
 }
 
 /** The process opens the database, which is in WAL mode, only when it receives its first task. */
-export type StartSqlProcess = (databasePath: string, listener: SqlProcessListener) => SqlProcess;
+export type StartSqlProcess = (
+  databasePath: string,
+  listener: SqlProcessListener,
+  pageCheck?: PageCheckSettings | null,
+) => SqlProcess;

@@ -17,3 +17,5 @@ export const HEAP_BYTES_MAX: number = 256 * MIB;
 export const PROCESS_BYTES_MAX: number = 512 * MIB;
 /** A larger WAL file is truncated to this size when it restarts. */
 export const WAL_FILE_BYTES_MAX: number = 64 * MIB;
+/** Another process holds a lock while it rebuilds the `-shm` file. */
+export const BUSY_TIMEOUT_MS = 5_000;

@@ -20,6 +20,7 @@ import {
   STALL_MS,
   TASKS_PER_PROCESS_MAX,
 } from "../protocol/sql_process.ts";
+import { startPageCheck } from "./checked_pages.ts";
 import { MIB, PROCESS_BYTES_MAX } from "./child_limits.ts";
 import { Database } from "./database.ts";
 import { decodeTask, encodeReport, FrameReader } from "./frames.ts";
@@ -33,6 +34,7 @@ const TRACKED_BYTES_MIN = 64 * 1024;
 
 const streams = new Map<number, Stream>();
 let opened: Database | undefined;
+let checksPages = false;
 
 /** The total run time of all tasks, and its value before each of the latest tasks. */
 let busyMs = 0;
@@ -73,11 +75,14 @@ const reader = new FrameReader((frame) => {
   // The pipe can still hold tasks after the parent has ended.
   abortIfOrphaned();
   const startMs = performance.now();
-  opened ??= new Database(scriptFile);
+  if (opened === undefined) {
+    checksPages = startPageCheck(scriptFile);
+    opened = new Database(scriptFile);
+  }
   const task = decodeTask(frame);
   setYieldsEarly(task.type === "run" && task.yieldsEarly === true);
   const outcome = runTask(task, opened);
-  const report = encodeReport(outcome, outcome.position ?? opened.walPosition());
+  const report = encodeReport(outcome, outcome.position ?? opened.walPosition(), checksPages);
   writeOutput(report);
   finishTask();
   lastStatus = outcome.status;

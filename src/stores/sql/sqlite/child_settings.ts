@@ -7,4 +7,5 @@ import { scriptArgs } from "../../../base/runtime/shared/process/script_host.ts"
 import type { QuotedStrings } from "../text/quoted_names.ts";
 
 export const quotedStrings: QuotedStrings = scriptArgs[0] as QuotedStrings;
-export const extensions: readonly string[] = scriptArgs.slice(1);
+export const requiresPageCheck: boolean = scriptArgs[1] === "true";
+export const extensions: readonly string[] = scriptArgs.slice(2);

@@ -15,7 +15,7 @@ import { abortIfOrphaned } from "../../../base/runtime/shared/process/script_hos
 import type { Counters, Session } from "../protocol/baton.ts";
 import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import { alterColumn } from "./alter_column.ts";
-import { VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
+import { BUSY_TIMEOUT_MS, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { extensions } from "./child_settings.ts";
 import { openNative } from "./open_native.ts";
 import { SqlError } from "../text/sql_error.ts";
@@ -34,8 +34,6 @@ const FIND_FALLIBLE_INDEX = `SELECT 1
   FROM (SELECT type, sql FROM main.sqlite_master UNION ALL SELECT type, sql FROM temp.sqlite_master)
   WHERE type = 'index' AND (sql GLOB '*(*(*' OR instr(sql, '->')) LIMIT 1`;
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
-/** Another process holds a lock while it rebuilds the `-shm` file. */
-const BUSY_TIMEOUT_MS = 5_000;
 /** A deletion and its COMMIT may exceed the size limit, because a full-text index needs new pages. */
 const DELETION_EXTRA_PAGES = 1_024;
 /** A stream applies these pragmas itself. */

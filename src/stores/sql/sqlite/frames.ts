@@ -95,7 +95,11 @@ function isFinal(status: SqlReport["status"], stream: SqlReport["stream"]): bool
 }
 
 /** Encodes the outcome of a task as a frame, which is valid until the next call. */
-export function encodeReport(report: Outcome, position: WalPosition): Uint8Array {
+export function encodeReport(
+  report: Outcome,
+  position: WalPosition,
+  checksPages: boolean,
+): Uint8Array {
   const { status, stream, session, storedSql, text, migrationError = "" } = report;
   const payload = session + storedSql +
     (isFinal(status, stream) ? `${CLOSED_START}${text}}` : text) + migrationError;
@@ -117,6 +121,7 @@ export function encodeReport(report: Outcome, position: WalPosition): Uint8Array
   frame[32] = Number(report.hasAnalyzed === true);
   frame[33] = Number(report.suspectsFullDisk === true);
   frame[34] = Number(report.mayLackChecksums === true);
+  frame[35] = Number(checksPages);
   putUint32(frame, 36, migrationError === "" ? 0 : encoder.encode(migrationError).length);
   return frame;
 }
@@ -133,6 +138,7 @@ export function decodeReport(frame: Uint8Array, arrivedWithPrevious = false): Sq
     suspectsDamage: frame[6] === 1,
     suspectsFullDisk: frame[33] === 1,
     mayLackChecksums: frame[34] === 1,
+    checksPages: frame[35] === 1,
     hasAnalyzed: frame[32] === 1,
     error: ERRORS[frame[7]!],
     migrationError: bodyEnd < frame.length ? decoder.decode(frame.subarray(bodyEnd)) : undefined,

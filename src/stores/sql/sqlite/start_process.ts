@@ -12,6 +12,7 @@ import {
   startScript,
 } from "../../../base/runtime/shared/process/script_process.ts";
 import { systemMemory } from "../../../base/runtime/shared/process/system_memory.ts";
+import type { PageCheckSettings } from "../protocol/block_checksums.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
@@ -47,13 +48,20 @@ export function requireSqlite(extensions: readonly string[] = []): string[] {
   }
 }
 
+interface ProcessOptions {
+  readonly extensions?: readonly string[] | undefined;
+  readonly quotedStrings?: QuotedStrings | undefined;
+  readonly systemRoot?: string | undefined;
+}
+
 export function startSqliteProcess(
   databasePath: string,
   listener: SqlProcessListener,
-  extensions: readonly string[] = [],
-  quotedStrings: QuotedStrings = "refuse",
-  systemRoot: string | undefined = systemMemory() && "/",
+  pageCheck: PageCheckSettings | null = null,
+  options: ProcessOptions = {},
 ): SqlProcess {
+  const { extensions = [], quotedStrings = "refuse", systemRoot = systemMemory() && "/" } = options;
+  const tables = pageCheck === null ? [] : [pageCheck.tables.database, pageCheck.tables.wal];
   let reportsInChunk = 0;
   const reader = new FrameReader((frame) => {
     reportsInChunk += 1;
@@ -62,7 +70,8 @@ export function startSqliteProcess(
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
-    args: [quotedStrings, ...extensions],
+    args: [quotedStrings, String(pageCheck?.isRequired === true), ...extensions],
+    descriptors: tables.map(({ descriptor }) => descriptor),
     watchdog,
     systemRoot,
     onData: (chunk) => {

@@ -20,6 +20,8 @@ import type {
   StartSqlProcess,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
+import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
+import { createSharedTables } from "../../../../src/stores/sql/sqlite/shared_tables.ts";
 import { startSqliteProcess } from "../../../../src/stores/sql/sqlite/start_process.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { ENTRY } from "../pages/page_host.ts";
@@ -45,17 +47,18 @@ export class LoneFollower {
   #isRestoring = false;
 
   constructor(start: StartSqlProcess = startSqliteProcess, host: Partial<FollowerHost> = {}) {
-    this.machine = new SqlMachine((path, { reported, exited }) => {
+    this.machine = new SqlMachine((path, { reported, exited }, pageCheck) => {
       const process: SqlProcess = start(path, {
         reported,
         exited: (reason) => {
           this.processes.delete(process);
           exited(reason);
         },
-      });
+      }, pageCheck);
       this.processes.add(process);
       return process;
     }, DEFAULT_SQL_LIMITS);
+    this.machine.pageCheck = new PageCheck(createSharedTables);
     const defaults: Partial<FollowerHost> = {
       clock: runtime.clock,
       random: runtime.random,

@@ -145,8 +145,8 @@ describe("a follower", () => {
 
   it("reports that SQLite cannot start, until it has answered a read", options, () => {
     let extensions = ["missing_extension"];
-    const start: StartSqlProcess = (path, listener) =>
-      startSqliteProcess(path, listener, extensions);
+    const start: StartSqlProcess = (path, listener, pageCheck) =>
+      startSqliteProcess(path, listener, pageCheck, { extensions });
     return new LoneFollower(start).use(async (follower) => {
       assert.equal(await follower.read("SELECT 1"), null);
       const look = () => follower.warnings.includes("sql_reads_forwarded") || null;

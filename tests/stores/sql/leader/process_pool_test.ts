@@ -19,6 +19,7 @@ function createPool(limits = {}, limitMib = 1024) {
   const memory = new ManualMemory(limitMib * MIB);
   const parts = {
     host: { clock: { nowMs: () => nowMs }, memory },
+    machine: { pageCheck: { settings: null } },
     limits,
     startProcess: (_: string, listener: SqlProcessListener) => ({ listener, send() {} }),
   } as unknown as ServiceParts;

@@ -46,7 +46,7 @@ export class Child {
       reported: (report) => this.#waiting.shift()!(report),
       exited: (reason) => [resolve, ...this.#waiting].forEach((notify) => notify(reason)),
     };
-    this.process = startSqliteProcess(path, listener, [], quotedStrings, systemRoot);
+    this.process = startSqliteProcess(path, listener, null, { quotedStrings, systemRoot });
   }
 
   async send(task: SqlTask): Promise<Reply> {

@@ -35,6 +35,7 @@ import { explainNoResponse } from "../../errors/unanswered.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { checkBackupSettings } from "./backup_checks.ts";
 import { checkHostNames } from "./name_checks.ts";
+import { checkSqlPages } from "./sql_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
 /** Equals the default heartbeat interval. */
@@ -99,6 +100,7 @@ export async function checkCluster(
     checkLogTime(probes),
     ...checkClocks(probes),
     ...checkBackupSettings(probes.map(({ status }) => status)),
+    ...checkSqlPages(probes.map(({ status }) => status)),
     ...checkDrained(verdict),
     ...checkWitness(view, verdict),
     checkQuorum(view, verdict),
