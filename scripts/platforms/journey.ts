@@ -1,6 +1,6 @@
 /**
  * Takes a three-node SQL cluster through a follower read, a lost lock, a failover, a kill of all
- * nodes, a backup and a restore. The same executable serves as the nodes and as the client.
+ * nodes, a backup and a restore. It also reports whether the page check is active. The same executable serves as the nodes and as the client.
  *
  * Usage: bun scripts/platforms/journey.ts [--binary FILE] [--wine] [--slow]
  *
@@ -61,7 +61,9 @@ async function killNodes(ids: readonly number[]): Promise<void> {
   const killed = ids.map((id) => nodes.get(id)!);
   await Promise.all(killed.map((node) => node.kill()));
   // A node repairs such files by itself, so no other check would notice the report.
-  for (const node of killed) assert.doesNotMatch(node.stderr(), /state_damaged|state_discarded/);
+  for (const node of killed) {
+    assert.doesNotMatch(node.stderr(), /state_damaged|state_discarded|sql_page_damaged/);
+  }
 }
 
 async function leaderId(): Promise<number> {
@@ -82,6 +84,18 @@ async function formCluster(): Promise<void> {
     "CREATE TABLE drafts (body TEXT); CREATE VIEW all_notes AS SELECT body FROM drafts; " +
       "ALTER TABLE drafts RENAME TO notes; INSERT INTO notes VALUES ('first')",
   );
+}
+
+/** The check must be active on Linux. Returns the result of `raft doctor`, which the step prints. */
+async function reportPageCheck(): Promise<string> {
+  const doctor = raft.start(["doctor", "-o", "json"]);
+  await doctor.ended;
+  const checks: Record<string, string>[] = JSON.parse(doctor.stdout()).checks;
+  const results = checks.filter(({ name }) => name === "SQL page check");
+  const isActive = results.length > 0 && results.every(({ status }) => status === "ok");
+  const summary = results.map(({ message }) => message).join("; ");
+  assert.equal(isActive, process.platform === "linux" && !values.wine, summary);
+  return `${isActive ? "active" : "not active"}: ${summary}`;
 }
 
 async function readOnFollower(): Promise<void> {
@@ -173,6 +187,7 @@ async function restore(): Promise<void> {
 const STEPS = {
   "three nodes": formCluster,
   "a read on a follower": readOnFollower,
+  "the page check": reportPageCheck,
   "a lost lock": loseLock,
   "a failover": failOver,
   "a kill of all nodes": killAllAndRestart,
@@ -189,14 +204,16 @@ function stepTimeout(): Promise<never> {
 
 for (const [name, step] of Object.entries(STEPS)) {
   const startMs = performance.now();
+  let outcome: string | void;
   try {
-    await Promise.race([step(), stepTimeout()]);
+    outcome = await Promise.race([step(), stepTimeout()]);
   } catch (error) {
     console.error(`  FAILED  ${name}: ${error}\nThe logs and the data are in ${folder}`);
     await raft.killAll();
     process.exit(1);
   }
   console.log(`  ok  ${name} (${Math.round((performance.now() - startMs) / 1000)} s)`);
+  if (outcome) console.log(`      ${outcome}`);
 }
 // On Windows, the SQLite processes of a killed node keep their files open for a moment.
 rmSync(folder, { recursive: true, maxRetries: 10 });

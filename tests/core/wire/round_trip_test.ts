@@ -330,6 +330,7 @@ test("the health fields of a status round-trip", () => {
       archive: { enabled: false },
       secret: { file: "/etc/raft/secret" },
       sqlExtensions: { names: [] },
+      sqlPageCheck: { missingReason: "" },
       revocations: { count: 2, digest: "0123456789ab" },
       replacements: [{ id: 2, dueInMs: 0, hasSpare: true }, { id: 3, dueInMs: 7, hasSpare: false }],
       backup: { ageMs, everyMs: 60_000, ...ageMs !== null && { keptBytes: 2 ** 33 } },

@@ -55,7 +55,7 @@ export class Departures {
   }
 
   observe(start: StartSqlProcess): StartSqlProcess {
-    return (path, listener) => {
+    return (path, listener, pageCheck) => {
       const unreported: { id: number | null; sentMs: number }[] = [];
       const process = start(path, {
         ...listener,
@@ -65,7 +65,7 @@ export class Departures {
           if (hasRunLong) this.#check(id, "ran to its end", NOTICE_MS + STOP_MS);
           listener.reported(report);
         },
-      });
+      }, pageCheck);
       const send = (task: SqlTask): void => {
         const id = task.type === "run" ? JSON.parse(new TextDecoder().decode(task.body)).id : null;
         this.#check(id, "was started", NOTICE_MS);

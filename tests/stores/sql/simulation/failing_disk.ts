@@ -9,6 +9,9 @@ import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simu
 const CODES = ["EIO", "ENOSPC", "EDQUOT"];
 const SQL_FILES = ["database", "journal", "database-wal", "database-shm"];
 
+/** The nodes on which a write-back of a file that SQLite reads has failed, in any of their runs. */
+const nodesWithFailures = new WeakSet<SimulatedNode>();
+
 const sqlPathOf = ({ dataPath }: SimulatedNode, name: string): string =>
   `${dataPath}/machine_state/files/${name}`;
 
@@ -54,8 +57,15 @@ export class FailingDisk {
     this.#runtime.clock.setTimer(() => this.fail(name), endMs + 1_000 - scheduler.nowMs);
   }
 
+  /** The page check may reject a block only on a disk that has lost a write. */
+  checkDamageReport(reason: string, found: (error: unknown) => void): void {
+    if (nodesWithFailures.has(this.node)) return;
+    found(new PropertyViolation("Durability", `node ${this.node.id} has a false alarm: ${reason}`));
+  }
+
   #failPath(path: string): void {
     if (this.context.isCalm()) return;
+    if (path.includes("/database")) nodesWithFailures.add(this.node);
     const code = CODES[this.#draw(CODES.length)]!;
     this.context.timeline.add(`a write-back of ${path} on node ${this.node.id} fails with ${code}`);
     this.node.machine.disk.failWriteBack(path, code);

@@ -2,7 +2,7 @@
  * Runs the SQL store in a simulated cluster, with a stand-in for SQLite. In addition to the usual
  * faults, clients disconnect, requests, forwarding nodes and child processes are killed, and
  * proposals and calls take effect after they were reported as lost. Write-backs of any file fail.
- * A third of the runs upgrade from format 12.
+ * A third of the runs upgrade from format 12. Half of the runs have the page check.
  */
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import {
@@ -13,6 +13,7 @@ import {
   encodeOperatorCall,
   type OperatorCall,
 } from "../../../../src/core/wire/messages/operator_call.ts";
+import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
 import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import {
@@ -37,6 +38,7 @@ import { checkSavedJournal, FailingDisk } from "./failing_disk.ts";
 import { LateEffects } from "./late_effects.ts";
 import { ListChecker } from "./list_checker.ts";
 import { ReceiptChecker } from "./receipt_checker.ts";
+import { simulatedPageCheck } from "./simulated_page_check.ts";
 import { StandIn } from "./stand_in.ts";
 import { Transports } from "./transports.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
@@ -159,8 +161,11 @@ export function sqlSubject(
         if (isLost) disk.fail("database-wal");
         return isLost;
       };
+      standIn.onDamage = (reason) => disk.checkDamageReport(reason, found);
+      const checksPages = context.world.prng.fork("page check").chance(0.5);
       const lateEffects = new LateEffects(strikes);
       return new class extends classOf(id) {
+        override pageCheck = checksPages ? simulatedPageCheck() : new PageCheck();
         readonly [SQL_ROUTES] = serveHrana;
         // Otherwise no change would be large enough to postpone a snapshot.
         override pendingChangeBytesMin = id % 2 === 0 ? 1024 * 1024 : Infinity;

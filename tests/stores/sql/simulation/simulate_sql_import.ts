@@ -47,6 +47,8 @@ import type { FaultKind } from "../../../../src/tools/simulator/faults/fault_tab
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { FailingDisk } from "./failing_disk.ts";
+import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
+import { simulatedPageCheck } from "./simulated_page_check.ts";
 import { LateEffects } from "./late_effects.ts";
 import { pipelineOf, StandIn } from "./stand_in.ts";
 
@@ -87,8 +89,12 @@ function importSubject(variant: Variant, found: (error: unknown) => void): Simul
       const runtime = node.machine.runtime!;
       const strikes = () => runtime.random.uint32() % (12 * variant.calmness) === 0;
       const late = new LateEffects(() => strikes() && !context.isCalm());
-      if (variant.hasFailingDisks) new FailingDisk(node, context).failRandomly();
+      const disk = new FailingDisk(node, context);
+      if (variant.hasFailingDisks) disk.failRandomly();
+      const standIn = new StandIn(runtime);
+      standIn.onDamage = (reason) => disk.checkDamageReport(reason, found);
       return new class extends SqlWithKeys {
+        override pageCheck = id === 1 ? new PageCheck() : simulatedPageCheck();
         // Otherwise no import would be large enough to postpone a snapshot.
         override pendingChangeBytesMin = id % 2 === 0 ? IMPORT_CHUNK_BYTES : Infinity;
         override apply(command: Uint8Array, entry: ApplyContext) {
@@ -106,7 +112,7 @@ function importSubject(variant: Variant, found: (error: unknown) => void): Simul
         override [START_SERVICE](host: LeaderHost) {
           return super[START_SERVICE]({ ...host, propose: late.delayProposals(host) });
         }
-      }(new StandIn(runtime).start, DEFAULT_SQL_LIMITS);
+      }(standIn.start, DEFAULT_SQL_LIMITS);
     },
   };
 }

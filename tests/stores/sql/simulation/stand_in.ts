@@ -1,6 +1,6 @@
 /**
- * A stand-in for SQLite on the simulated disk. It writes a real WAL. Like SQLite, it reads the
- * database file, the WAL and the `-shm` file without any check, and it never syncs them.
+ * A stand-in for SQLite on the simulated disk. It writes a real WAL. Like SQLite, it never syncs its
+ * files. It reads them without any check, unless the machine has a `simulatedPageCheck`.
  *
  * The database is a list of numbers on page 2. All later pages hold one stamp, which shows whether a
  * large change is atomic. Every statement returns the list without its own transaction's changes:
@@ -27,7 +27,19 @@ import {
   encodeSession,
   NEW_SESSION,
 } from "../../../../src/stores/sql/protocol/baton.ts";
-import { type WalChecksum, walChecksum } from "../../../../src/stores/sql/pages/wal_format.ts";
+import {
+  blockChecksum,
+  type ChecksumTables,
+  type Damage,
+  describeDamage,
+  isBlockIntact,
+  SELF_TEST_INDEX,
+} from "../../../../src/stores/sql/protocol/block_checksums.ts";
+import {
+  headerBlockOf,
+  type WalChecksum,
+  walChecksum,
+} from "../../../../src/stores/sql/pages/wal_format.ts";
 import { readPipeline } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import {
@@ -56,6 +68,9 @@ const TABLE_AT = 16_384;
  * failed write-back and an immediate eviction. The caller must report that failure to the disk.
  */
 type LosesWrite = (pageCount: number) => boolean;
+
+/** Ends the process, with its message as the reason. */
+class DamagedBlock extends Error {}
 
 /** The pages that one transaction writes, in the order of their frames. */
 export interface Change {
@@ -94,6 +109,7 @@ class Database {
   readonly file: File;
   readonly wal: File;
   readonly index: File;
+  readonly tables: ChecksumTables | null;
   private pageCount: number;
   position = { commits: 0, frames: 0, salt: 0 };
   isOnFollower = false;
@@ -109,11 +125,13 @@ class Database {
     wal: File,
     index: File,
     pageCount: number,
+    tables: ChecksumTables | null,
   ) {
     this.file = file;
     this.wal = wal;
     this.index = index;
     this.pageCount = pageCount;
+    this.tables = tables;
   }
 
   page(number: number): Uint8Array {
@@ -123,7 +141,17 @@ class Database {
       : this.#readIndexWord(TABLE_AT + 4 * number);
     if (frame === 0) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
     else this.wal.readNow!(bytes, 32 + (frame - 1) * FRAME_BYTES + 24);
+    const block: Damage = frame === 0
+      ? { file: "database", index: number }
+      : { file: "wal", index: headerBlockOf(frame - 1) + 1 };
+    if (this.tables !== null && !isBlockIntact(this.tables[block.file], block.index, bytes)) {
+      throw new DamagedBlock(describeDamage(block));
+    }
     return bytes;
+  }
+
+  #noteWritten(file: Damage["file"], index: number, bytes: Uint8Array): void {
+    this.tables?.[file].set(index, Uint32Array.of(blockChecksum(index, bytes)));
   }
 
   async close(): Promise<void> {
@@ -198,6 +226,7 @@ class Database {
     let checksum = this.#checksum;
     if (this.#isCheckpointed) [frames, salt, checksum] = [0, salt + 1, [0, 0]];
     const isWriteLost = this.losesWrite(pages.size);
+    const written: Uint8Array[] = [];
     const parts = [...pages].flatMap(([number, bytes], at) => {
       const header = new Uint8Array(24);
       putUint32BigEndian(header, 0, number);
@@ -207,9 +236,11 @@ class Database {
       const covered = pages.size > CACHE_PAGES ? stored : bytes;
       checksum = walChecksum(covered, walChecksum(header.subarray(0, 8), checksum));
       checksum.forEach((word, at) => putUint32BigEndian(header, 16 + 4 * at, word));
+      written.push(header, bytes);
       return [header, stored];
     });
     this.wal.write(parts, 32 + frames * FRAME_BYTES);
+    written.forEach((bytes, at) => this.#noteWritten("wal", headerBlockOf(frames) + at, bytes));
     const table = this.#readTable(pageCount);
     [...pages.keys()].forEach((number, at) => table[number] = frames + at + 1);
     this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
@@ -242,7 +273,9 @@ class Database {
     const table = this.#readTable(this.pageCount);
     table.forEach((frame, number) => {
       if (frame === 0 || frame > lastSafeFrame) return;
-      this.file.write([this.page(number)], (number - 1) * PAGE_BYTES);
+      const bytes = this.page(number);
+      this.file.write([bytes], (number - 1) * PAGE_BYTES);
+      this.#noteWritten("database", number, bytes);
       table[number] = 0;
     });
     this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
@@ -260,24 +293,38 @@ export class StandIn {
   losesWrite: LosesWrite = () => false;
   /** If it is set, the last process also closes the files, so that a removed WAL frees its space. */
   planUpdate: PlanUpdate | null = null;
+  /** The outcome of the page check's self-test in new processes. */
+  selfTest: "passes" | "fails" | "crashes" = "passes";
+  /** Called when a process ends because of a damaged block. */
+  onDamage: (reason: string) => void = () => {};
   #database: Promise<Database> | null = null;
 
   constructor(runtime: Pick<Runtime, "clock" | "files" | "random">) {
     this.runtime = runtime;
   }
 
-  readonly start: StartSqlProcess = (path, listener) => {
+  readonly start: StartSqlProcess = (path, listener, pageCheck = null) => {
     const { clock } = this.runtime;
     const streams = new Map<number, Stream>();
     let work: Promise<unknown> = sleep(clock, 5);
     let reports = Promise.resolve();
     let isStuck = false;
     let isLate = false;
+    let exitReason = "killed";
+    const tables = this.selfTest === "passes" ? pageCheck?.tables ?? null : null;
+    const abort = (reason: string): void => {
+      exitReason = reason;
+      process.kill();
+    };
     const isAlive = () => this.processes.has(process) && !isStuck;
     const deliver = (event: () => void) => reports = reports.then(() => this.#delay()).then(event);
     const perform = async (task: SqlTask, sentMs: number) => {
       if (!isAlive()) return;
-      const database = await (this.#database ??= this.#open(path));
+      if (pageCheck !== null && this.selfTest === "crashes") {
+        pageCheck.tables.database.set(SELF_TEST_INDEX, Uint32Array.of(1));
+        return abort("SIGSEGV");
+      }
+      const database = await (this.#database ??= this.#open(path, tables));
       database.readWalIndex();
       isLate = task.type === "run" && task.tasksAhead > 0 &&
         (isLate || clock.nowMs() - sentMs >= STALL_MS);
@@ -285,13 +332,19 @@ export class StandIn {
         ? { ...reportOf("skipped", database), stream: "detached" as const }
         : await this.#run(task, { database, streams, isAlive });
       if (report === null) isStuck = true;
-      else if (isAlive()) deliver(() => listener.reported(report));
+      else if (isAlive()) {
+        deliver(() => listener.reported({ ...report, checksPages: tables !== null }));
+      }
     };
     const process: SqlProcess = {
       send: (task) => {
         const sentMs = clock.nowMs();
         work = work.then(() => perform(task, sentMs)).catch((error) => {
-          if (error instanceof FileError) process.kill();
+          if (error instanceof DamagedBlock) {
+            if (!isAlive()) return;
+            this.onDamage(error.message);
+            abort(error.message);
+          } else if (error instanceof FileError) process.kill();
           else if (error.name !== "SimulatedCrashError") throw error;
         });
       },
@@ -308,7 +361,7 @@ export class StandIn {
             work = work.then(() => database?.then((one) => one.close(), () => {}));
           }
         }
-        void work.then(() => deliver(() => listener.exited("killed")));
+        void work.then(() => deliver(() => listener.exited(exitReason)));
       },
     };
     this.processes.add(process);
@@ -319,12 +372,12 @@ export class StandIn {
     return sleep(this.runtime.clock, [0, 0, 1, 8][this.runtime.random.uint32() % 4]!);
   }
 
-  async #open(path: string): Promise<Database> {
+  async #open(path: string, tables: ChecksumTables | null): Promise<Database> {
     const { files } = this.runtime;
     const file = await files.open(path, "write");
     const wal = await files.open(`${path}-wal`, "create");
     const index = await files.open(`${path}-shm`, "create");
-    const database = new Database(file, wal, index, await file.size() / PAGE_BYTES);
+    const database = new Database(file, wal, index, await file.size() / PAGE_BYTES, tables);
     database.losesWrite = (pageCount) => this.losesWrite(pageCount);
     return database;
   }

@@ -1,9 +1,14 @@
 /** Runs real SQLite child processes on a temporary database. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { pageChecksum } from "../../../../src/stores/sql/pages/page_change.ts";
+import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
+import type { PageCheckSettings } from "../../../../src/stores/sql/protocol/block_checksums.ts";
+import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { createSharedTables } from "../../../../src/stores/sql/sqlite/shared_tables.ts";
 import type {
   RunTask,
   SqlProcess,
@@ -39,14 +44,19 @@ export class Child {
   /** Like the leader, `run` continues a stream with the state of its last report. */
   readonly #lastReports = new Map<number, SqlReport>();
 
-  constructor(path: string, quotedStrings?: QuotedStrings, systemRoot?: string) {
+  constructor(
+    path: string,
+    quotedStrings?: QuotedStrings,
+    systemRoot?: string,
+    pageCheck: PageCheckSettings | null = null,
+  ) {
     let resolve: (reason: string) => void;
     this.exited = new Promise((settle) => resolve = settle);
     const listener: SqlProcessListener = {
       reported: (report) => this.#waiting.shift()!(report),
       exited: (reason) => [resolve, ...this.#waiting].forEach((notify) => notify(reason)),
     };
-    this.process = startSqliteProcess(path, listener, null, { quotedStrings, systemRoot });
+    this.process = startSqliteProcess(path, listener, pageCheck, { quotedStrings, systemRoot });
   }
 
   async send(task: SqlTask): Promise<Reply> {
@@ -86,12 +96,35 @@ export class Child {
   }
 }
 
-/** The database has the empty table `t (a UNIQUE)`. `start` starts another process. */
+/** Returns a page check with the checksums of the file. It has no tables on other systems than Linux. */
+function openPageCheck(path: string): PageCheck {
+  const bytes = readFileSync(path);
+  const checksums = new Uint32Array(1 + bytes.length / PAGE_BYTES);
+  for (let number = 1; number < checksums.length; number += 1) {
+    const page = bytes.subarray((number - 1) * PAGE_BYTES, number * PAGE_BYTES);
+    checksums[number] = pageChecksum(number, page);
+  }
+  const pageCheck = new PageCheck(createSharedTables);
+  pageCheck.open();
+  pageCheck.onDatabaseWritten(checksums);
+  return pageCheck;
+}
+
+interface ChildContext {
+  readonly path: string;
+  /** Starts another process. */
+  start(setting?: QuotedStrings): Child;
+  /** The same, with another path of the file or other settings of the page check. */
+  startWith(path: string, pageCheck?: PageCheckSettings | null): Child;
+}
+
+/**
+ * The database has the empty table `t (a UNIQUE)`. A test that changes the file without a child
+ * must turn off `checksPages`.
+ */
 export function withChild(
-  test: (
-    child: Child,
-    context: { path: string; start(setting?: QuotedStrings): Child },
-  ) => Promise<unknown>,
+  test: (child: Child, context: ChildContext) => Promise<unknown>,
+  { checksPages = true }: { readonly checksPages?: boolean } = {},
 ): () => Promise<void> {
   return async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-sqlite-"));
@@ -100,13 +133,18 @@ export function withChild(
     database.exec("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; CREATE TABLE t (a UNIQUE)");
     database.close();
     const children: Child[] = [];
-    const start = (setting?: QuotedStrings): Child =>
-      children[children.push(new Child(path, setting)) - 1]!;
+    const pageCheck = checksPages ? openPageCheck(path) : new PageCheck();
+    const add = (child: Child): Child => children[children.push(child) - 1]!;
+    const start: ChildContext["start"] = (setting) =>
+      add(new Child(path, setting, undefined, pageCheck.settings));
+    const startWith: ChildContext["startWith"] = (other, settings = pageCheck.settings) =>
+      add(new Child(other, undefined, undefined, settings));
     try {
-      await test(start(), { path, start });
+      await test(start(), { path, start, startWith });
     } finally {
       for (const child of children) child.process.kill();
       await Promise.all(children.map(({ exited }) => exited));
+      pageCheck.close();
       rmSync(folder, { recursive: true });
     }
   };
