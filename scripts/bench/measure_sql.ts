@@ -21,6 +21,7 @@
  *   lone-insert     "insert", with one request at a time, whatever --in-flight is
  *   lone-read       the same for "read"
  *   rows            reads 1,000 rows of four columns
+ *   scan            reads a table of 32 MiB, which exceeds SQLite's cache; only for this project
  *   interactive     a transaction of five statements in seven round trips
  *   batch           the same in one round trip (for dqlite, in seven)
  *   follower-read   "read", sent to a follower; only for this project
@@ -122,6 +123,8 @@ function chooseOne<T>(option: "at" | "keys", choices: Record<string, T>): T {
 const INSERT = `INSERT INTO events (account, body) VALUES (:key, '${"x".repeat(100)}')`;
 const READ = "SELECT balance FROM accounts WHERE id = :key";
 const ROWS = "SELECT id, name, price, stock FROM products";
+const SCAN = "SELECT sum(length(body)) FROM documents";
+const SCAN_ROWS = 300_000;
 const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = :key";
 const RESTOCK = "UPDATE products SET stock = (stock + 1) % 97 WHERE id = :key % 1000 + 1";
 const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
@@ -135,6 +138,7 @@ const loads = readChoices<"loads", Workload>(values, "loads", {
   "lone-insert": { statements: [INSERT], inFlight: 1 },
   "lone-read": { statements: [READ], inFlight: 1 },
   rows: { statements: [ROWS] },
+  scan: { statements: [SCAN], inFlight: 1 },
   interactive: { statements: TRANSACTION },
   batch: { statements: TRANSACTION, isBatch: true },
   "follower-read": { statements: [READ], isAtFollower: true },
@@ -169,6 +173,12 @@ async function createTables({ execute, serial }: SqlSystem): Promise<void> {
   await execute(
     `INSERT INTO products SELECT id, 'Product number ' || id, id / 4.0, id % 97
      FROM accounts WHERE id <= 1000`,
+  );
+  if (!loads.some(([name]) => name === "scan")) return;
+  await execute(
+    `CREATE TABLE documents AS
+     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${SCAN_ROWS})
+     SELECT hex(randomblob(50)) AS body FROM n`,
   );
 }
 
