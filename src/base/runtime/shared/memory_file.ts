@@ -6,9 +6,13 @@
  *
  * @module
  */
-import { type ArgumentType, type ForeignFunction, loadFunction } from "./foreign.ts";
+import { type ArgumentType, type ForeignFunction, loadForeign, loadFunction } from "./foreign.ts";
 
 const CLOSE_ON_EXEC = 1;
+const SEEK_END = 2;
+const PROT_READ = 1;
+const MAP_SHARED = 1;
+const MAP_FAILED = -1;
 
 /** Like `loadFunction`, but throws if the function is not available. */
 export function requireFunction(
@@ -26,6 +30,7 @@ export class MemoryFile {
   readonly descriptor: number;
   readonly #read = requireFunction("pread", ["i32", "bytes", "i64", "i64"], "i64");
   readonly #write = requireFunction("pwrite", ["i32", "bytes", "i64", "i64"], "i64");
+  readonly #seek = requireFunction("lseek", ["i32", "i64", "i32"], "i64");
 
   /** Uses a descriptor that this process has created or inherited. */
   constructor(descriptor: number) {
@@ -53,9 +58,19 @@ export class MemoryFile {
     if (count !== bytes.length) throw new Error("Cannot write a file in memory");
   }
 
-  truncate(length: number): void {
-    const result = requireFunction("ftruncate", ["i32", "i64"])(this.descriptor, length);
-    if (result !== 0) throw new Error("Cannot truncate a file in memory");
+  get size(): number {
+    return this.#seek(this.descriptor, 0, SEEK_END);
+  }
+
+  /**
+   * Returns a live, read-only view of the file's start, which is never freed. `length` may exceed the
+   * file's size, but an access beyond that size ends the process.
+   */
+  map(length: number): ArrayBuffer {
+    const map = requireFunction("mmap", ["i64", "i64", "i32", "i32", "i32", "i64"], "i64");
+    const address = map(0, length, PROT_READ, MAP_SHARED, this.descriptor, 0);
+    if (address === MAP_FAILED) throw new Error("Cannot map a file in memory");
+    return loadForeign()!.memoryAt(address, length);
   }
 
   close(): void {

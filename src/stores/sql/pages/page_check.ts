@@ -86,7 +86,6 @@ export class PageCheck {
   /** The node has written the database file. `checksums` has all its pages, indexed by number. */
   onDatabaseWritten(checksums: Uint32Array): void {
     this.#tables?.database.set(1, checksums.subarray(1));
-    this.#tables?.database.truncate(checksums.length);
   }
 
   /** The node has written consecutive blocks of the WAL. */

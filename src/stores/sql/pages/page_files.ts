@@ -274,7 +274,7 @@ export class PageFiles {
     try {
       this.read(index);
     } catch (error) {
-      this.context.reportDamage(error);
+      this.context.reportDamage(error as Error);
     }
   }
 

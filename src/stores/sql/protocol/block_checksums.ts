@@ -15,8 +15,6 @@ export interface ChecksumTable {
   /** Returns 0 for an entry that was never set. */
   get(index: number): number;
   set(firstIndex: number, checksums: Uint32Array): void;
-  /** Frees the entries from `index` on. */
-  truncate(index: number): void;
   close(): void;
 }
 

@@ -8,6 +8,8 @@ import { MemoryFile } from "../../../base/runtime/shared/memory_file.ts";
 import type { ChecksumTable, ChecksumTables } from "../protocol/block_checksums.ts";
 
 const ENTRY_BYTES = Uint32Array.BYTES_PER_ELEMENT;
+/** This much address space covers a database of 64 GiB. Later entries need a system call. */
+const MAPPED_BYTES = 64 * 1024 * 1024;
 
 class SharedTable implements ChecksumTable {
   readonly #file: MemoryFile;
@@ -32,12 +34,28 @@ class SharedTable implements ChecksumTable {
     this.#file.write(new Uint8Array(buffer, byteOffset, byteLength), firstIndex * ENTRY_BYTES);
   }
 
-  truncate(index: number): void {
-    this.#file.truncate(index * ENTRY_BYTES);
-  }
-
   close(): void {
     this.#file.close();
+  }
+}
+
+/** Reads its entries from a memory mapping, because a system call for each page slows a scan. */
+class MappedTable extends SharedTable {
+  readonly #file: MemoryFile;
+  readonly #entries: Uint32Array;
+  /** The mapped entries that are known to be within the file, which never shrinks. */
+  #readableCount = 0;
+
+  constructor(file: MemoryFile) {
+    super(file);
+    this.#file = file;
+    this.#entries = new Uint32Array(file.map(MAPPED_BYTES));
+  }
+
+  override get(index: number): number {
+    if (index < this.#readableCount) return this.#entries[index]!;
+    this.#readableCount = Math.min(this.#file.size / ENTRY_BYTES, this.#entries.length);
+    return super.get(index);
   }
 }
 
@@ -54,5 +72,5 @@ export function createSharedTables(): ChecksumTables {
 
 /** Returns the table that a process has inherited from the node. */
 export function inheritedTable(descriptor: number): ChecksumTable {
-  return new SharedTable(new MemoryFile(descriptor));
+  return new MappedTable(new MemoryFile(descriptor));
 }

@@ -10,7 +10,6 @@ function newTable(): ChecksumTable {
     descriptor: -1,
     get: (index) => entries[index] ?? 0,
     set: (first, checksums) => checksums.forEach((one, at) => entries[first + at] = one),
-    truncate: (index) => void (entries.length = index),
     close(): void {
       assert.ok(!isClosed, "a table was closed twice");
       isClosed = true;

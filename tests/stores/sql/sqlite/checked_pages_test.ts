@@ -8,7 +8,10 @@ import { pageChecksum } from "../../../../src/stores/sql/pages/page_change.ts";
 import { FRAME_BYTES, WAL_HEADER_BYTES } from "../../../../src/stores/sql/pages/wal_format.ts";
 import { parseDamage } from "../../../../src/stores/sql/protocol/block_checksums.ts";
 import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { createSharedTables } from "../../../../src/stores/sql/sqlite/shared_tables.ts";
+import {
+  createSharedTables,
+  inheritedTable,
+} from "../../../../src/stores/sql/sqlite/shared_tables.ts";
 import { needsLinux } from "../../../kit/tools.ts";
 import { type Child, skip, withChild } from "./child_kit.ts";
 
@@ -159,7 +162,7 @@ describe("the page check of a SQLite process", () => {
 });
 
 describe("a shared table of checksums", () => {
-  it("takes four bytes for each page, and frees them", options, () => {
+  it("takes four bytes for each page, and shares later entries with a process", options, () => {
     const { database, wal } = createSharedTables();
     const allocatedBytes = (): number =>
       512 * statSync(`/proc/self/fd/${database.descriptor}`).blocks;
@@ -167,9 +170,11 @@ describe("a shared table of checksums", () => {
     assert.equal(allocatedBytes(), 0);
     database.set(0, new Uint32Array(2 ** 20).fill(checksum));
     assert.equal(allocatedBytes(), 4 * 2 ** 20);
-    database.truncate(2 ** 19);
-    assert.equal(allocatedBytes(), 2 * 2 ** 20);
-    assert.deepEqual([database.get(2 ** 19 - 1), database.get(2 ** 19)], [checksum, 0]);
+    const inherited = inheritedTable(database.descriptor);
+    const lastEntries = (): number[] => [2 ** 20 - 1, 2 ** 20].map((at) => inherited.get(at));
+    assert.deepEqual(lastEntries(), [checksum, 0]);
+    database.set(2 ** 20 - 1, Uint32Array.of(1, 2));
+    assert.deepEqual(lastEntries(), [1, 2]);
     for (const table of [database, wal]) table.close();
   });
 });
