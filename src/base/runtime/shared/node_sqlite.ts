@@ -48,12 +48,7 @@ export interface SqliteQuirks {
   readonly truncatesText: boolean;
 }
 
-/** On Deno, a statement's `all` never returns if a SQL function throws. */
-const ALL_HANGS_AFTER_THROW = "Deno" in globalThis;
-
 let quirks: SqliteQuirks | undefined;
-/** Set only on such a runtime, while `all` runs. */
-let runningAll: { error?: unknown } | null = null;
 
 /** Tests the behavior that differs between runtimes and between their versions. */
 export function sqliteQuirks(): SqliteQuirks {
@@ -80,44 +75,7 @@ export function prepareNative(database: NativeDatabase, sql: string): NativeStat
   statement.setReadBigInts(true);
   statement.setReturnArrays(true);
   statement.setAllowBareNamedParameters(false);
-  if (ALL_HANGS_AFTER_THROW) reportFunctionErrors(statement);
   return statement;
-}
-
-/** Defines a SQL function whose result depends only on its arguments. The function may throw. */
-export function defineDeterministic(
-  database: NativeDatabase,
-  name: string,
-  body: (...args: SqlValue[]) => SqlValue,
-): void {
-  const guarded = (...args: SqlValue[]): SqlValue => {
-    try {
-      return body(...args);
-    } catch (error) {
-      if (runningAll === null) throw error;
-      runningAll.error = error;
-      // SQLite cannot store an object, so this ends the statement without an exception.
-      return {} as SqlValue;
-    }
-  };
-  // SQLite takes the number of arguments from this property.
-  Object.defineProperty(guarded, "length", { value: body.length });
-  database.function(name, { deterministic: true }, ALL_HANGS_AFTER_THROW ? guarded : body);
-}
-
-/** Makes `all` throw the error that `defineDeterministic` has withheld. */
-function reportFunctionErrors(statement: NativeStatement): void {
-  const all = statement.all.bind(statement);
-  statement.all = (...args) => {
-    runningAll = {};
-    try {
-      return all(...args);
-    } catch (error) {
-      throw runningAll.error ?? error;
-    } finally {
-      runningAll = null;
-    }
-  };
 }
 
 /** Runs a statement once, and returns its rows. */

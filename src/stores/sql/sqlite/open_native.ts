@@ -8,6 +8,7 @@ import {
   type NativeDatabase,
   queryNative,
 } from "../../../base/runtime/shared/node_sqlite.ts";
+import { withholdFunctionErrors } from "../../../base/runtime/shared/sqlite_hook/function_errors.ts";
 import { refusal } from "../text/sql_error.ts";
 import { defineVectorFunctions } from "./vector_functions.ts";
 
@@ -32,6 +33,7 @@ export function openNative(
     // SQLite accepts such literals by default, so existing schemas and queries contain them.
     enableDoubleQuotedStringLiterals: true,
   });
+  withholdFunctionErrors(native);
   if (allowExtension && native.enableLoadExtension === undefined) {
     throw new Error("this runtime cannot keep SQL from loading further extensions");
   }

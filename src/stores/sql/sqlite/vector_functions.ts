@@ -4,11 +4,7 @@
  *
  * @module
  */
-import {
-  defineDeterministic,
-  type NativeDatabase,
-  type SqlValue,
-} from "../../../base/runtime/shared/node_sqlite.ts";
+import type { NativeDatabase, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { SqlError } from "../text/sql_error.ts";
 
 export const DIMENSIONS_MAX = 65_536;
@@ -146,7 +142,7 @@ const SEARCH_FUNCTIONS: Record<string, SqlFunction> = {
  */
 export function defineVectorFunctions(native: NativeDatabase, takenNames: readonly string[]): void {
   for (const [name, body] of Object.entries({ ...PUBLIC_FUNCTIONS, ...SEARCH_FUNCTIONS })) {
-    if (!takenNames.includes(name)) defineDeterministic(native, name, body);
+    if (!takenNames.includes(name)) native.function(name, { deterministic: true }, body);
   }
   // `raft sql` runs a large query on an export, where it must not use other functions than these.
   if (takenNames.some((name) => Object.hasOwn(PUBLIC_FUNCTIONS, name))) {

@@ -126,6 +126,20 @@ describe("the page check of a SQLite process", () => {
     });
   }
 
+  // The rollback reads the changed pages again, before SQLite returns the function's error.
+  for (const failing of ["vector('x')", "fts3_tokenizer('x')"]) {
+    test(`reads the right pages after ${failing} has thrown`, async (child) => {
+      const code = failing.startsWith("fts3") ? "SQLITE_AUTH" : "SQLITE_ERROR";
+      await child.expect([
+        ["INSERT INTO t VALUES ('first')"],
+        [`CREATE TABLE copy AS SELECT ${failing}`, code],
+        [`INSERT INTO t SELECT 'second' UNION ALL SELECT ${failing} RETURNING a`, code],
+        [READ, "first"],
+        ["PRAGMA integrity_check", "ok"],
+      ]);
+    });
+  }
+
   test("detects a lost write of the database file", async (child, { path, start }) => {
     const before = readFileSync(path);
     await child.expect([["INSERT INTO t VALUES ('newer')"]]);

@@ -100,7 +100,7 @@ describe("the SQLite child process", () => {
         writeFileSync(path, content);
         await assert.rejects(start().run([]), /WAL mode|not a database/);
       }
-    }),
+    }, { checksPages: false }),
   );
 
   it(
