@@ -91,6 +91,22 @@ export const sqlMutations: readonly Mutation[] = [
     replace: "if (await hooks.beforeWrite?.() === false) return false;\n try {",
   },
   {
+    name: "sql_flush_without_checksums",
+    fault: "A flush writes pages without their checksums, so the page check rejects intact ones.",
+    simulator: "sql",
+    file: "src/stores/sql/pages/page_files.ts",
+    find: "this.pageCheck.onDatabaseWritten(state.checksums);",
+    replace: "",
+  },
+  {
+    name: "sql_follower_wal_without_checksums",
+    fault: "A follower publishes pages without their checksums, so the page check rejects them.",
+    simulator: "sql",
+    file: "src/stores/sql/follower/wal_writer.ts",
+    find: "this.#pageCheck.onWalWritten(firstBlock, parts);",
+    replace: "",
+  },
+  {
     name: "sql_import_ignores_id",
     fault: "The leader counts the parts of another change as those of an import.",
     simulator: "sqlImport",

@@ -46,7 +46,7 @@ const ALLOWED_SKIPS: readonly AllowedSkip[] = [
   },
   {
     why: "Only test:all runs these tests, and they need root and version 1 of control groups.",
-    file: /^tests\/e2e\/memory_(?:limit|load)_test\.ts$/,
+    file: /^tests\/e2e\/memory_(?:limit|load|tables)_test\.ts$/,
     reason: /^(?:|needs a memory control group of version 1)$/,
   },
   {

@@ -10,7 +10,7 @@ import { type CheckResult, ok, warning } from "../checks/check.ts";
 const NAME = "SQL page check";
 
 const FIX = [
-  "run the node on Linux; permit FFI on Deno and under Node's permission model (--allow-ffi)",
+  "run the node on Linux; start Deno with --allow-ffi, or Node without --no-experimental-ffi",
   "otherwise use a file system with checksums, such as ZFS",
 ];
 
