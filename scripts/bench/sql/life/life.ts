@@ -83,6 +83,7 @@ export async function measureLife(
     for (const name of plan) await STEPS[name]!(steps);
     await steps.check();
     console.log(`All ${steps.rowCount} rows and ${meter.acknowledged.length} writes are correct.`);
+    for (const { id } of servers.withDamage) meter.problems.push(`Node ${id} has reported damage`);
     if (meter.problems.length > 0) {
       servers.showLogs();
       console.error(meter.problems.join("\n"));

@@ -54,7 +54,7 @@ export class Servers {
       address: address!,
       folder: this.#folder,
       // The test kit would replace the default election timeout.
-      flags: ["--store", "sql", "--api", api!, "--election-timeout", "1s"],
+      flags: ["--store", "sql", "--api", api!, "--election-timeout", "1s", "--log-format", "json"],
     });
     node.command = [this.#binary];
     this.#urls.set(node, `http://${api}`);
@@ -81,6 +81,11 @@ export class Servers {
     for (const { dataPath } of nodes) {
       rmSync(dataPath, { recursive: true, force: true, maxRetries: 3 });
     }
+  }
+
+  /** The nodes that have ever logged a damaged page. Clients do not notice such a report. */
+  get withDamage(): TestNode[] {
+    return [...this.#urls.keys()].filter(({ log }) => /sql_page_damaged|state_damaged/.test(log));
   }
 
   /** Returns the running nodes, with the leader first. */
