@@ -44,11 +44,11 @@ describe("raft sql migrate", () => {
       "2_double/migration.sql": `${DOUBLE} SELECT a FROM n;`,
       "10_it's.sql": "UPDATE n SET a = a + 1",
       "2_double/down.sql": "DROP TABLE n",
-      "11_scale_down.sql": "-- Undo nothing",
+      "11_empty.sql": "-- Undo nothing",
       "meta/_journal.json": "{}",
       "migration_lock.toml": "",
     };
-    const names = ["1_start", "2_double", "10_it's", "11_scale_down"];
+    const names = ["1_start", "2_double", "10_it's", "11_empty"];
     assert.deepEqual(await migrate(files, "--dry-run"), { pending: names });
     assert.equal(await bench.sql(".tables"), "");
     assert.deepEqual(await migrate(files), { applied: names });
@@ -124,6 +124,8 @@ describe("raft sql migrate", () => {
       { "01_start copy.sql": START["1_start.sql"] },
       { "1_start.revert.sql": "DROP TABLE n" },
       { "2_double.down.sql": "DROP TABLE n" },
+      { "2_start_down.sql": "DROP TABLE n" },
+      { "2027-01-02_a.sql": DOUBLE, "2027_1_2_b.sql": DOUBLE },
       { "2_double/migration.sql": DOUBLE, "2_double/seed.sql": DOUBLE },
       ...["+goose Down", "migrate:down", "== DOWN ==", "@undo", "-- create above / drop below"].map(
         (mark) => ({
