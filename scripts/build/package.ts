@@ -93,6 +93,8 @@ const common = {
   absWorkingDir: root,
   bundle: true,
   platform: "node",
+  // An unsupported runtime must be able to parse the package, which then names the needed version.
+  supported: { using: false },
   metafile: true,
   alias: {
     // This leaves out the RPC code, which is unused.

@@ -43,6 +43,8 @@ export interface Runtime {
 export interface Sandbox {
   /** True if the process cannot call the C library. */
   forbidsFfi(): boolean;
+  /** True if the process may not look up the type of a file system. */
+  forbidsStatfs?(): boolean;
   /** True if the kernel reports other users with the id of this process's user, or of root. */
   disguisesUsers(): boolean;
 }

@@ -46,7 +46,11 @@ export function disguisedUsersError(address: Address): InvalidRequestError {
   const message =
     `Cannot listen on ${address} without credentials: in this user namespace, other ` +
     "users of the machine appear as the node's own user, and would have full access";
-  const fix = [...OPEN_PORT_FIX, "or run the node under a user id other than 65534"];
+  const fix = [
+    ...OPEN_PORT_FIX,
+    "or run the node under a user id other than 65534",
+    "on Deno outside a user namespace, add -A, which lets the node verify that",
+  ];
   return new InvalidRequestError(message, { fix });
 }
 

@@ -13,11 +13,11 @@ export function missingCheckNotes({ port, options }: Dependencies<"port" | "opti
   const notes: Note[] = [];
   const report = (impact: string, advice: string): void =>
     void notes.push({ code: "check_missing", message: `${impact}; ${advice}` });
-  if (port.runtime.sandbox?.forbidsFfi()) {
-    if (reliesOnLoopback(options)) report(NO_USER_CHECK, ALLOW_FFI);
-    if (hasDatabase(options.stateMachine)) report(NO_WATCH, ALLOW_FFI);
-  } else if (port.isUserCheckUnsupported) {
-    report(NO_USER_CHECK, USE_SECRET);
-  }
+  const { sandbox } = port.runtime;
+  const lacksFfi = sandbox?.forbidsFfi() === true;
+  if (lacksFfi && reliesOnLoopback(options)) report(NO_USER_CHECK, ALLOW_FFI);
+  if (!lacksFfi && port.isUserCheckUnsupported) report(NO_USER_CHECK, USE_SECRET);
+  const lacksWatch = lacksFfi || sandbox?.forbidsStatfs?.() === true;
+  if (lacksWatch && hasDatabase(options.stateMachine)) report(NO_WATCH, ALLOW_FFI);
   return notes;
 }

@@ -59,6 +59,7 @@ import { retryWhileInUseSync } from "./file_in_use.ts";
 import type { KernelLock } from "./kernel_lock.ts";
 import { holdPipe, isPipeHeld, isPipeName, newPipeName } from "./lock_pipe.ts";
 import {
+  areKnownToDiffer,
   formatLockRecord,
   holdSocket,
   isAlive,
@@ -291,10 +292,13 @@ class LockAttempt {
       this.#isFromOtherContainer(record);
   }
 
-  /** True if the record was written since the last boot, in another pid namespace. */
+  /**
+   * True if the record may have been written since the last boot, in another pid namespace. Deno
+   * can read neither id unless it has all permissions.
+   */
   #isFromOtherContainer({ bootId, pidNamespace }: LockRecord): boolean {
     const { identity } = this.#contender;
-    return bootId === identity.bootId && pidNamespace !== identity.pidNamespace;
+    return !areKnownToDiffer(bootId, identity.bootId) && pidNamespace !== identity.pidNamespace;
   }
 
   /** Returns null if another process created the same or a higher generation. */

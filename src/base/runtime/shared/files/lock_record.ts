@@ -87,7 +87,7 @@ export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   return stat.startTime === other.startTime;
 }
 
-function areKnownToDiffer(left: string | null, right: string | null): boolean {
+export function areKnownToDiffer(left: string | null, right: string | null): boolean {
   return left !== null && right !== null && left !== right;
 }
 

@@ -17,8 +17,18 @@ const OVERFLOW_ID_DEFAULT = 65_534;
 /** The number of valid user ids. */
 const USER_IDS = 2 ** 32 - 1;
 
+interface DenoPermissions {
+  querySync(permission: { name: "sys"; kind: "statfs" }): { readonly state: string };
+}
+
 export const linuxSandbox: Sandbox = {
   forbidsFfi: () => loadForeign() === null,
+  forbidsStatfs() {
+    const permissions = (globalThis as { Deno?: { permissions: DenoPermissions } }).Deno
+      ?.permissions;
+    return permissions !== undefined &&
+      permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted";
+  },
   disguisesUsers: () =>
     !linuxSandbox.forbidsFfi() && isOwnUserOrRoot(overflowId()) && !mapsAllUsers(),
 };

@@ -160,6 +160,18 @@ test("lock takes over from a dead process in another container", noProc, async (
   });
 });
 
+test(
+  "lock is refused if it can neither test nor place a kernel lock's holder",
+  noProc,
+  async () => {
+    await withLockPath(async (_files, path) => {
+      const unknown = { pid: 1, startTime: "99999999999", bootId: null, pidNamespace: null };
+      await writeFile(`${path}.3`, record({ ...unknown, kernelLock: true }));
+      await assert.rejects(acquireFileLock(path, null), LockedError);
+    });
+  },
+);
+
 test("lock is refused while a holder without a kernel lock is alive", async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({}));
