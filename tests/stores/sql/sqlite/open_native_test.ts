@@ -48,3 +48,13 @@ it("openNative sets the standard pragmas if the library has other defaults", { s
     database.close();
   }
 });
+
+// Deno's SQLite calls deterministic functions while it plans a query with statistics.
+it("reports a function's error for its own query, and not for the next", { skip }, () => {
+  const database = openNative(":memory:", []);
+  database.exec("CREATE TABLE t (a); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1); ANALYZE");
+  const query = "SELECT * FROM t WHERE a = vector32('bad')";
+  assert.throws(() => prepareNative(database, query).all(), /vector/);
+  assert.deepEqual(prepareNative(database, "SELECT 1").all(), [[1n]]);
+  database.close();
+});

@@ -23,7 +23,7 @@ export function withholdFunctionErrors(database: NativeDatabase): void {
   database.function = (...args: unknown[]) =>
     define(...args.slice(0, -1), withholding(args.at(-1) as SqlFunction));
   database.exec = rethrowing(database.exec.bind(database));
-  database.prepare = (sql) => withRethrowingRuns(prepare(sql));
+  database.prepare = rethrowing((sql: string) => withRethrowingRuns(prepare(sql)));
 }
 
 function withholding(body: SqlFunction): SqlFunction {
