@@ -109,9 +109,12 @@ describe("a full disk", () => {
   });
 
   itOnDisks("on every node refuses writes but serves reads", async (cluster, disks) => {
+    // A node restricts writes as soon as it has measured its full disk, which can be at once.
+    const before = await load(cluster, "before", 11);
+    assert.equal(before.refusal, null);
     for (const disk of disks.values()) disk.fill();
-    const { acknowledged, refusal } = await load(cluster, "all");
-    assert.ok(acknowledged.length > 10, `${acknowledged.length} writes`);
+    const { acknowledged: after, refusal } = await load(cluster, "all");
+    const acknowledged = [...before.acknowledged, ...after];
     assert.equal(refusal?.code, "refused");
     assert.equal(refusal?.applied, "no");
 
