@@ -70,7 +70,8 @@ export const slowUnitStage: Stage = {
     partsOnBun(context, {
       name: "unit_slow",
       files: SLOW_TESTS,
-      count: context.coverage.kind === "round" ? 8 : 1,
+      // On a slow machine, one process would reach its time limit beside the end-to-end tests.
+      count: context.coverage.kind === "round" ? 8 : 3,
     }),
 };
 
