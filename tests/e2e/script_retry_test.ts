@@ -19,8 +19,8 @@ async function runWithCrash(
 ) {
   const leader = await cluster.leader();
   // A timeout applies to each line of the shell, but would limit a SQL script as a whole.
-  const timeout = command === "shell" ? ["--timeout", "8s"] : [];
-  const args = [command, "--json", ...timeout, "-e", cluster.endpoints.join(",")];
+  const flags = command === "shell" ? ["--timeout", "8s"] : ["--autocommit"];
+  const args = [command, "--json", ...flags, "-e", cluster.endpoints.join(",")];
   const child = startRaft(args, { environment: cluster.variables });
   child.write(lines.slice(0, -1).join(""));
   await eventually({
@@ -53,7 +53,7 @@ function itAppliesEachLineOnce(resultCount: number): void {
     assert.equal((await cluster.document(["get", "total"])).value, `${LINE_COUNT}`);
   });
 
-  itWithCluster({ ...options, name: "applies each line of raft sql once" }, async (cluster) => {
+  itWithCluster({ ...options, name: "applies each line of raft sql --autocommit once" }, async (cluster) => {
     await cluster.start();
     const sql = async (text: string) => {
       const result = await cluster.feed(text, ["sql", "--timeout", "1m"]);
