@@ -53,27 +53,30 @@ function itAppliesEachLineOnce(resultCount: number): void {
     assert.equal((await cluster.document(["get", "total"])).value, `${LINE_COUNT}`);
   });
 
-  itWithCluster({ ...options, name: "applies each line of raft sql --autocommit once" }, async (cluster) => {
-    await cluster.start();
-    const sql = async (text: string) => {
-      const result = await cluster.feed(text, ["sql", "--timeout", "1m"]);
-      assertExit(result, 0);
-      return result.stdout;
-    };
-    await sql("CREATE TABLE t AS SELECT 0 AS total, 0 AS line");
-    const lines = Array.from(
-      { length: LINE_COUNT },
-      (_, at) => `UPDATE t SET total = total + 1, line = ${at + 1} RETURNING total;\n`,
-    );
-    const failed = await runWithCrash(cluster, "sql", lines, resultCount);
-    const { applied, message } = JSON.parse(failed.stderr).error;
-    const failedLine = Number(/line (\d+)/.exec(message)![1]);
-    // SQL has no request ids, so the caller checks whether the failed line was committed.
-    const isCommitted = Number(await sql("SELECT line FROM t")) === failedLine;
-    const rest = lines.slice(isCommitted ? failedLine : failedLine - 1);
-    await sql((permitsWholeRetry(failed) || applied === "no" ? lines : rest).join(""));
-    assert.equal(Number(await sql("SELECT total FROM t")), LINE_COUNT);
-  });
+  itWithCluster(
+    { ...options, name: "applies each line of raft sql --autocommit once" },
+    async (cluster) => {
+      await cluster.start();
+      const sql = async (text: string) => {
+        const result = await cluster.feed(text, ["sql", "--timeout", "1m"]);
+        assertExit(result, 0);
+        return result.stdout;
+      };
+      await sql("CREATE TABLE t AS SELECT 0 AS total, 0 AS line");
+      const lines = Array.from(
+        { length: LINE_COUNT },
+        (_, at) => `UPDATE t SET total = total + 1, line = ${at + 1} RETURNING total;\n`,
+      );
+      const failed = await runWithCrash(cluster, "sql", lines, resultCount);
+      const { applied, message } = JSON.parse(failed.stderr).error;
+      const failedLine = Number(/line (\d+)/.exec(message)![1]);
+      // SQL has no request ids, so the caller checks whether the failed line was committed.
+      const isCommitted = Number(await sql("SELECT line FROM t")) === failedLine;
+      const rest = lines.slice(isCommitted ? failedLine : failedLine - 1);
+      await sql((permitsWholeRetry(failed) || applied === "no" ? lines : rest).join(""));
+      assert.equal(Number(await sql("SELECT total FROM t")), LINE_COUNT);
+    },
+  );
 }
 
 describe("a script whose leader crashes during a line", () => itAppliesEachLineOnce(1));
