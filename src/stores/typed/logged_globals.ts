@@ -3,14 +3,23 @@
  *
  * The globals are replaced only during the synchronous call, so other code never sees the
  * replacements. If a handler keeps a replaced function, that function returns real values after the
- * handler has returned. Two functions of node:crypto use the replaced `crypto` too.
+ * handler has returned.
+ *
+ * node:crypto and `Intl` have wrappers that stay installed. Outside a handler, these only call the
+ * original functions.
  *
  * @module
  */
-import { redirectCryptoModule } from "../../base/runtime/crypto_module.ts";
+import { guardCryptoModule } from "../../base/runtime/crypto_guard.ts";
+import { redirectRandomFunctions, redirectUuidAndBytes } from "../../base/runtime/crypto_module.ts";
+import { type Format, HANDLER_BUILTINS_FORMAT } from "../../base/types.ts";
+import { redirectDateTimeFormat } from "./logged_intl.ts";
 import { replaceTemporalNow, restoreTemporalNow } from "./logged_temporal.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { copyContainers } from "./state/values.ts";
+
+/** The first format in which node:crypto uses the seed, and a development server checks handlers. */
+export const DETERMINISM_FORMAT: Format = 14;
 
 /** The clock and the random functions of a handler. The globals of the same names are equivalent. */
 export interface HandlerContext {
@@ -30,8 +39,10 @@ export interface LoggedValues {
   readonly seed: string | null;
   /** True if `structuredClone` accepts views of the state. */
   readonly clonesViews: boolean;
-  /** True if node:crypto uses the seed too. That would shift the random values of an older entry. */
-  readonly seedsCryptoModule?: boolean;
+  /** Selects the functions that use these values. An older entry must replay as it first ran. */
+  readonly format: Format;
+  /** True for a handler that runs on every node. A function that is not deterministic then throws. */
+  readonly isReplicated?: true;
 }
 
 let current: LoggedValues | null = null;
@@ -129,12 +140,26 @@ function installGlobals(globals: Globals, { Date: RealDate }: Globals, methods: 
   }
 }
 
-let isCryptoModuleWrapped = false;
+function hasFormat(format: Format): boolean {
+  return current !== null && current.format >= format;
+}
 
-function wrapCryptoModuleOnce(): void {
-  if (isCryptoModuleWrapped) return;
-  isCryptoModuleWrapped = true;
-  redirectCryptoModule(() => current?.seedsCryptoModule === true);
+// These wrappers are installed before the application's code runs, because that code can save a
+// function when it loads. On Bun, every named import from "bun" does so.
+redirectRandomFunctions(() => hasFormat(HANDLER_BUILTINS_FORMAT) && current!.seed !== null);
+guardCryptoModule(() => hasFormat(HANDLER_BUILTINS_FORMAT) && current!.isReplicated === true);
+redirectDateTimeFormat(() => hasFormat(HANDLER_BUILTINS_FORMAT) ? current!.timeMs : undefined);
+
+let hasWrappersOfFormat14 = false;
+
+/**
+ * In format 14, a function that the application has saved does not use the seed. Its calls would
+ * shift the random values of an entry, so these wrappers are installed only for the first handler.
+ */
+function installWrappersOfFormat14(): void {
+  if (hasWrappersOfFormat14) return;
+  hasWrappersOfFormat14 = true;
+  redirectUuidAndBytes(() => current?.format === DETERMINISM_FORMAT);
 }
 
 /** Undoes the replacement of the globals. Null while the real globals are installed. */
@@ -150,7 +175,7 @@ export function leaveLoggedGlobals(): void {
 /** Calls `work` with the globals replaced. If `values` is null, the globals stay as they are. */
 export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () => Result): Result {
   if (values === null || current !== null) return work();
-  if (values.seedsCryptoModule) wrapCryptoModuleOnce();
+  if (values.format === DETERMINISM_FORMAT) installWrappersOfFormat14();
   const methods = cryptoMethodOwner();
   if (known === null || !areGlobalsInstalled(known.real, methods)) {
     const { randomUUID, getRandomValues } = methods;

@@ -1,10 +1,11 @@
 /** The check that runs each handler twice, and the seeded functions of node:crypto. */
 import assert from "node:assert/strict";
-import nodeCrypto, { randomBytes, randomInt, randomUUID } from "node:crypto";
+import nodeCrypto, { randomBytes, randomUUID } from "node:crypto";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine } from "../../../mod.ts";
 import { decodeResponse } from "../../../src/stores/typed/messages.ts";
+import { NewFields } from "../../../src/stores/typed/state/new_fields.ts";
 import type { TypedMachine } from "../../../src/stores/typed/typed_machine.ts";
 import { testStateMachine } from "../../../src/tools/testing/test_state_machine.ts";
 
@@ -19,7 +20,7 @@ describe("the determinism check", () => {
       },
     })
     .command("pop", z.array(z.int()), ({ values }, input) => values.push(input.pop()))
-    .command("store", ({ values }) => void values.push({ id: randomInt(2 ** 40) }))
+    .command("store", ({ values }) => void values.push({ id: outside++ }))
     .command("result", () => outside++)
     .command("effect", (_, { effects }) => void effects.send(outside++))
     .command("timer", (_, { schedule }) => void schedule.result({ afterMs: outside++ }))
@@ -86,6 +87,43 @@ it("testStateMachine refuses a release that adds a field without a migration", a
   );
   await emptied.client.drop();
   await emptied.deploy(defineStateMachine({ a: 0, b: 1 }, { versions: { oldest: 2, newest: 2 } }));
+});
+
+describe("a field that a release adds inside an object of the initial state", () => {
+  const REFUSED = { name: "InvalidRequestError" };
+  const first = defineStateMachine({ totals: { billed: 0, days: {} } as Record<string, unknown> })
+    .command("drop", ({ totals }) => delete totals.billed)
+    .command("close", (state) => void (state.totals = null as never));
+  const withTotals = (totals: object) => defineStateMachine({ totals });
+
+  it("needs a migration at any depth, but a changed value needs none", async () => {
+    const test = testStateMachine(first);
+    await assert.rejects(test.deploy(withTotals({ billed: 0, days: {}, refunded: 0 })), REFUSED);
+    await assert.rejects(test.deploy(withTotals({ billed: 0, days: { monday: 0 } })), REFUSED);
+    await test.deploy(withTotals({ billed: 5, days: {}, optional: undefined }));
+  });
+
+  it("must be set by the migration", async () => {
+    const next = withTotals({ billed: 0, days: {}, refunded: 0 });
+    await assert.rejects(testStateMachine(first).deploy(next.version(2, () => {})), REFUSED);
+    const migrated = next.version(2, ({ totals }) => ({ totals: { ...totals, refunded: 1 } }));
+    await testStateMachine(first).deploy(migrated);
+  });
+
+  it("is not confused with a field that a command has deleted or replaced", async () => {
+    const test = testStateMachine(first);
+    await test.client.drop();
+    const again = await test.deploy(first);
+    await again.client.close();
+    await again.deploy(withTotals({ billed: 0, days: {}, refunded: 0 }));
+  });
+
+  it("is not refused for a snapshot that lists only the top-level fields", () => {
+    const fields = new NewFields({ totals: { billed: 0 }, count: 0 }, 1);
+    const initialFields = { version: 1, names: ["totals"] };
+    fields.findAdded({ totals: {} }, { initialFields }, false);
+    assert.deepEqual(fields.added, ["count"]);
+  });
 });
 
 describe("Temporal.Now", () => {

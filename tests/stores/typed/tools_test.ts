@@ -1,6 +1,6 @@
 /** Runs the testing tools on definitions that use the clock and randomness. */
 import assert from "node:assert/strict";
-import { randomInt } from "node:crypto";
+import { randomFillSync } from "node:crypto";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine, type DefinitionOptions } from "../../../mod.ts";
@@ -20,8 +20,8 @@ interface State {
 }
 
 const safeCalls = (): unknown => [Date.now(), new Date(), Math.random(), crypto.randomUUID()];
-/** On Deno, `randomUUID` and `randomBytes` of node:crypto would take their values from the log. */
-const nodeRandom = () => randomInt(2 ** 40);
+/** The log cannot supply these values. */
+const nodeRandom = () => randomFillSync(new Uint32Array(1))[0];
 let counter = 0;
 const UNSAFE_CALLS = { "node:crypto": nodeRandom, "a module variable": () => counter++ };
 

@@ -3,15 +3,19 @@
  * runtime. The fixture has a hash entry after each kind of write.
  */
 import assert from "node:assert/strict";
+import nodeCrypto from "node:crypto";
 import { cpSync, rmSync } from "node:fs";
 import process from "node:process";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { defineStateMachine, Raft, silentLogger } from "../../../mod.ts";
+import { FORMAT_MAX } from "../../../src/base/types.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
-const FIXTURE = fileURLToPath(new URL("../../testdata/formats/v14/typed", import.meta.url));
+function fixtureOf(format: number): string {
+  return fileURLToPath(new URL(`../../testdata/formats/v${format}/typed`, import.meta.url));
+}
 
 const PRIMITIVES = [
   null,
@@ -49,7 +53,13 @@ const STEPS: ((state: typeof INITIAL) => unknown)[] = [
   ({ object }) => object.logged = [Date.now(), Math.random(), crypto.randomUUID()],
   (state) => state.list = [...state.list, { nested: [[]] }],
   ({ map, set }) => [map.clear(), set.clear()],
+  // Format 15 adds the steps from here on.
+  ({ map, set }) => map.getOrInsert("union", set.add(1).union(new Set([2]))),
+  ({ object }) => object.drawn = [nodeCrypto.randomInt(2 ** 47 + 1), nodeCrypto.randomInt(-5, 5)],
+  ({ object }) => object.year = new Intl.DateTimeFormat("en", { timeZone: "UTC" }).format(),
 ];
+
+const STEP_COUNTS = [[14, 12], [15, STEPS.length]] as const;
 
 function machineWith(increment: number) {
   return defineStateMachine(INITIAL)
@@ -89,13 +99,15 @@ async function withNode(
     await raft.ready();
     await body(raft, stateMachine.client(raft));
   } finally {
-    await raft.stop().catch(() => {});
+    // A clean stop would replace the commands by a snapshot.
+    await raft.stop({ handOver: false }).catch(() => {});
   }
 }
 
 if (process.env.TYPED_FIXTURE === "rewrite") {
-  rmSync(FIXTURE, { recursive: true, force: true });
-  await withNode(FIXTURE, 1, async (raft, client) => {
+  const fixture = fixtureOf(FORMAT_MAX);
+  rmSync(fixture, { recursive: true, force: true });
+  await withNode(fixture, 1, async (raft, client) => {
     await client.plan();
     await raft.triggerSnapshot();
     for (const at of STEPS.keys()) await client.step(at);
@@ -103,23 +115,25 @@ if (process.env.TYPED_FIXTURE === "rewrite") {
     await assert.rejects(client.reject());
   });
   for (const name of ["lock.1", "spare"]) {
-    rmSync(`${FIXTURE}/${name}`, { recursive: true, force: true });
+    rmSync(`${fixture}/${name}`, { recursive: true, force: true });
   }
 }
 
-it("reproduces the stored write hashes of format 14", async () => {
-  using folder = temporaryFolder();
-  cpSync(FIXTURE, folder.path, { recursive: true });
-  await withNode(folder.path, 1, async (_, client) => {
-    assert.equal(await client.stepCount(), STEPS.length);
+for (const [format, stepCount] of STEP_COUNTS) {
+  it(`reproduces the stored write hashes of format ${format}`, async () => {
+    using folder = temporaryFolder();
+    cpSync(fixtureOf(format), folder.path, { recursive: true });
+    await withNode(folder.path, 1, async (_, client) => {
+      assert.equal(await client.stepCount(), stepCount);
+    });
   });
-});
 
-it("refuses the log of format 14 if a handler writes another value", async () => {
-  using folder = temporaryFolder();
-  cpSync(FIXTURE, folder.path, { recursive: true });
-  await assert.rejects(
-    withNode(folder.path, 2, (_, client) => client.stepCount()),
-    /produce another state/,
-  );
-});
+  it(`refuses the log of format ${format} if a handler writes another value`, async () => {
+    using folder = temporaryFolder();
+    cpSync(fixtureOf(format), folder.path, { recursive: true });
+    await assert.rejects(
+      withNode(folder.path, 2, (_, client) => client.stepCount()),
+      /produce another state/,
+    );
+  });
+}

@@ -49,6 +49,7 @@ export interface Draft {
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
   readonly isStrict: boolean;
+  readonly hasNewerMethods: boolean;
   /** True while a query runs. The drafts of a running query have no changes. */
   readonly isQuerying: boolean;
   /** Set only while the reads of a live query are tracked. */

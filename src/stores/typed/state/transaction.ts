@@ -40,6 +40,8 @@ export interface TransactionOptions {
   readonly hasNativeViews: boolean;
   /** True if a change that the state would lose is an error. False for entries before format 11. */
   readonly isStrict: boolean;
+  /** True if a view has methods such as `union`. False for entries before format 15. */
+  readonly hasNewerMethods?: boolean;
   /**
    * If set, a property that a copy loses is reported, and is no error. This starts with format 12.
    * `locate` searches the whole state, and works only during the call.
@@ -144,6 +146,7 @@ class Transaction implements DraftOwner {
   onRead: PartListener | undefined;
   readonly hasNativeViews: boolean;
   readonly isStrict: boolean;
+  readonly hasNewerMethods: boolean;
   readonly #options: TransactionOptions;
   /** The view of each stored container that the handler has read. */
   readonly #views = new Map<Container, object>();
@@ -158,6 +161,7 @@ class Transaction implements DraftOwner {
   constructor(options: TransactionOptions) {
     this.hasNativeViews = options.hasNativeViews;
     this.isStrict = options.isStrict;
+    this.hasNewerMethods = options.hasNewerMethods ?? false;
     this.isQuerying = options.isReadOnly;
     const { onRead } = options;
     this.onRead = onRead && ((container, aspect, key) => {

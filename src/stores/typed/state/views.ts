@@ -7,6 +7,7 @@
 import { ArrayDraft } from "./array_draft.ts";
 import { type DraftOwner, KeyedDraft } from "./draft.ts";
 import { hiddenField } from "./hidden_field.ts";
+import { NEWER_MAP_METHODS, NEWER_SET_METHODS } from "./newer_methods.ts";
 import { ArrayTarget, ObjectTarget } from "./printing.ts";
 import { type CollectionClass, createStrictViewClass, GUARD_STORAGE } from "./strict_collection.ts";
 import { type Container, type ContainerKind, VIEW_KIND } from "./values.ts";
@@ -278,12 +279,19 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
 
 /**
  * Libraries such as lodash recognize only a real Map or Set, and copy it with its `constructor`.
- * Methods that only some runtimes have, such as `union`, are missing on all of them, so that
- * replicas behave the same.
+ * A method that the view does not implement is missing on all runtimes, so that replicas behave the
+ * same if only some runtimes have it.
  */
-function createNativeViewClass(Base: MapConstructor | SetConstructor): CollectionClass {
+function createNativeViewClass(
+  Base: MapConstructor | SetConstructor,
+  moreMethods: object = {},
+): CollectionClass {
   const View = createCollectionViewClass(Base);
   const { prototype } = View;
+  // Like the methods of a class, these must not be enumerable.
+  for (const [name, value] of Object.entries(moreMethods)) {
+    Object.defineProperty(prototype, name, { value });
+  }
   for (const name of Object.getOwnPropertyNames(Base.prototype)) {
     if (!Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, {});
   }
@@ -300,6 +308,10 @@ const NATIVE_VIEWS = { map: createNativeViewClass(Map), set: createNativeViewCla
 const STRICT_VIEWS = {
   map: createStrictViewClass(createNativeViewClass(Map), Map),
   set: createStrictViewClass(createNativeViewClass(Set), Set),
+};
+const NEWER_VIEWS = {
+  map: createStrictViewClass(createNativeViewClass(Map, NEWER_MAP_METHODS), Map),
+  set: createStrictViewClass(createNativeViewClass(Set, NEWER_SET_METHODS), Set),
 };
 
 /** A copy of a stored date before format 11. Its setters throw, because the change would not be stored. */
@@ -335,7 +347,8 @@ export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner
     const traps = new ObjectTraps(() => draft, owner);
     return owner.isStrict ? new ObjectTarget().createView(traps) : new Proxy(stored, traps);
   }
-  const views = owner.isStrict ? STRICT_VIEWS : NATIVE_VIEWS;
+  const strictViews = owner.hasNewerMethods ? NEWER_VIEWS : STRICT_VIEWS;
+  const views = owner.isStrict ? strictViews : NATIVE_VIEWS;
   // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
   return Object.preventExtensions(new (owner.hasNativeViews ? views[kind] : CollectionView)(draft));
 }
