@@ -99,6 +99,14 @@ export const replayMutations: readonly Mutation[] = [
     simulator: "hashEntries",
   },
   {
+    name: "witness_outweighs_stuck_peer",
+    fault: "A leader beside a witness accepts commands while its peer is stuck.",
+    file: "src/core/driver/checks/stuck_nodes.ts",
+    find: "2 * ids.length < servers.length",
+    replace: "2 * ids.length <= servers.length",
+    simulator: "hashEntries",
+  },
+  {
     name: "uncovered_state_outvotes",
     fault: "Nodes compare the hashes of states that no hash entry covers.",
     file: "src/core/driver/checks/state_comparison.ts",

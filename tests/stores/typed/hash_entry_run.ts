@@ -6,6 +6,7 @@
  * - A value that has left the cluster never changes.
  * - No snapshot has an uncovered state, unless a disk was full.
  * - Every held response ends.
+ * - Beside a witness, a leader accepts no command while it knows that its peer is stuck.
  * - No node is outvoted, and none is stuck while all nodes run the same code.
  * - The code that first ran the commands repairs every stuck node.
  */
@@ -50,6 +51,10 @@ function isHashEntry({ payloadHash }: ObservedEntry): boolean {
   return payloadHash.startsWith(`${EntryKind.tick}:12:`);
 }
 
+function isCommand({ payloadHash }: ObservedEntry): boolean {
+  return payloadHash.startsWith(`${EntryKind.command}:`);
+}
+
 /** True if the node has applied a hash entry after the command at `index`, or needs none. */
 function isCovered({ watch }: SimulatedNode, index: Index): boolean {
   if (watch.lastApplied < index) return false;
@@ -65,10 +70,7 @@ function hasUncoveredSnapshot({ running, watch }: SimulatedNode): boolean {
   const snapshotIndex = running?.status().snapshotIndex ?? 0;
   const entries = watch.log.entries.filter(({ index }) => index <= snapshotIndex);
   const hashAt = entries.findLastIndex(isHashEntry);
-  return hashAt >= 0 &&
-    entries.slice(hashAt).some(({ payloadHash }) =>
-      payloadHash.startsWith(`${EntryKind.command}:`)
-    );
+  return hashAt >= 0 && entries.slice(hashAt).some(isCommand);
 }
 
 class HashEntryRun {
@@ -188,9 +190,25 @@ class HashEntryRun {
     await this.#pass(STATE_HASH_INTERVAL_MS);
   }
 
+  /** Returns the leader, if it has a current report of a wrong hash from its only peer. */
+  #blockedLeader() {
+    const { leader: node, servers } = this.#world.cluster;
+    const status = node?.running?.status();
+    if (!node || !status || servers.length !== 2 || status.format < HASH_ENTRY_FORMAT) return null;
+    const isPeerStuck = status.stuck?.some(({ nodeId }) => nodeId !== node.id);
+    return isPeerStuck ? { node, process: node.running, lastIndex: status.lastIndex } : null;
+  }
+
   async #pass(durationMs: number): Promise<void> {
     const world = this.#world;
+    const blocked = this.#blockedLeader();
     await world.pass(durationMs);
+    // During a longer time, the peer's report can expire and then arrive again.
+    if (blocked && durationMs <= 10 && this.#blockedLeader()?.process === blocked.process) {
+      const accepted = blocked.node.watch.log.entries
+        .find((entry) => entry.index > blocked.lastIndex && isCommand(entry));
+      assert.equal(accepted?.index, undefined, "a command is accepted beside a stuck peer");
+    }
     assert.ok(this.#violations.length === 0, this.#violations[0]);
     for (const { id, rules } of world.cluster.servers) {
       assert.ok(rules.longestHoldMs < HELD_MS_MAX, `node ${id} does not end a held response`);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { HASH_ENTRY_FORMAT } from "../../../../src/base/types.ts";
+import { FORMAT_MAX, HASH_ENTRY_FORMAT } from "../../../../src/base/types.ts";
 import { hasReasonCode } from "../../../../src/base/reason_codes.ts";
 import { ENDINGS, runHarmlessEdits, runLoneEdit } from "../../../stores/typed/pair_run.ts";
 import { PAIR_SEEDS, seedsOf } from "../../../kit/slice.ts";
@@ -128,24 +128,35 @@ describe("hash entries", () => {
     }
   });
 
-  it("keep the results that a leader beside a witness returns while its peer is stuck", async () => {
+  it("keep the results of a single server across a clean stop", async () => {
+    const world = new TypedWorld();
+    world.definitions.set(1, nondeterministic());
+    await world.form(1, TYPED);
+    await world.command("store");
+    const acknowledged = await world.valuesAt(1);
+    await world.stop(1);
+    await world.deploy(1, typedMachine());
+    assert.deepEqual(await world.valuesAt(1), acknowledged);
+  });
+
+  it("make a leader beside a witness reject commands only while its peer is stuck", async () => {
     const world = new TypedWorld();
     const definition = nondeterministic();
     for (const id of [1, 2]) world.definitions.set(id, definition);
     await world.formWithWitness(TYPED);
     await world.command("store");
+    const refusal = await world.outcomeOf(world.typedClient().store({ timeoutMs: 2_000 }));
+    assert.ok(hasReasonCode(refusal, "node_stuck"), String(refusal));
+    assert.match(String(refusal), /recover rejoin/);
+    world.kill(2);
+    await world.pass(4 * DETECTION_MS);
     await world.command("store");
     const acknowledged = await world.valuesAt(1) as number[];
     assert.equal(acknowledged.length, 2);
-    const client = world.typedClient();
-    const writers = Promise.allSettled(Array.from({ length: 4 }, async () => {
-      for (let at = 0; at < 20; at += 1) await client.count({ timeoutMs: 20_000 });
-    }));
-    await world.pass(20);
+    await world.deploy(2, definition);
     await world.stop(1);
     await world.deployAll(typedMachine(), [1]);
     assert.deepEqual(await world.valuesAt(1), acknowledged);
-    await world.settle(writers);
     world.kill(2);
     await world.execOn(2, "recover rejoin --force --keep-nothing --yes --data data");
     await world.deployAll(typedMachine(), [2]);
@@ -212,7 +223,7 @@ describe("the upgrade of a typed cluster to format 14", () => {
 
   it("follows equal hashes", async () => {
     const world = await afterHold(typedMachine());
-    assert.equal((await statusOf(world)).format, HASH_ENTRY_FORMAT);
+    assert.equal((await statusOf(world)).format, FORMAT_MAX);
   });
 
   it("waits while the states differ, so that both servers keep serving", async () => {
@@ -222,6 +233,6 @@ describe("the upgrade of a typed cluster to format 14", () => {
     assert.deepEqual([await world.valuesAt(1), await world.valuesAt(2)], [[1], [2]]);
     assert.equal((await world.divergences()).length, 1);
     await world.deployAll(typedMachine(), [2]);
-    assert.equal((await statusOf(world)).format, HASH_ENTRY_FORMAT);
+    assert.equal((await statusOf(world)).format, FORMAT_MAX);
   });
 });
