@@ -96,9 +96,10 @@ export type OnceOutcome<Result> =
   | {
     /**
      * `done` or `failed` if the job succeeded or failed for another caller. `abandoned` if the job
-     * was interrupted three times and is not restarted again.
+     * was interrupted three times and is not restarted again. `overdue` if the job seems to be due,
+     * but was not run (see `isOverdue`).
      */
-    readonly state: "done" | "failed" | "abandoned";
+    readonly state: "done" | "failed" | "abandoned" | "overdue";
     /** The `value` option of the caller that ran the job last. */
     readonly by: string;
     /**
@@ -162,9 +163,10 @@ class ScheduledRun {
   outcomeOf(last: StoredRun | null): OnceOutcome<never> | null {
     if (!this.#belongsToRun(last) || last.state === "running") return null;
     if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return null;
-    const outcome = { state: last.state, by: last.by };
+    const { state, by } = last;
     const isOverdue = (wallMsAfterSpan(this.#caller, last) ?? 0) > 0;
-    return isOverdue ? { ...outcome, isOverdue } : outcome;
+    if (!isOverdue) return { state, by };
+    return { state: state === "abandoned" ? state : "overdue", by, isOverdue };
   }
 
   /**

@@ -73,6 +73,17 @@ async function formed(seed: number): Promise<OnceWorld> {
 }
 
 describe("runOnce", () => {
+  it("has a state of its own for a due job that it skips after an outage", async () => {
+    const world = await formed(1);
+    const first = world.call();
+    (await world.run(1)).end("result");
+    await world.settle(first);
+    for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");
+    await world.pass(3 * WITHIN_MS);
+    world.cluster.startAll();
+    assert.equal(await world.settle(world.call()), "overdue");
+  });
+
   it("runs once for all callers within withinMs, and again for later callers", async () => {
     const world = await formed(1);
     const first = [world.call(), world.call(), world.call()];
@@ -200,7 +211,9 @@ describe("runOnce for a caller that reaches the cluster late", () => {
       if (changesLeader) await world.changeLeader();
       await world.pass(2 * SHORT_MS);
       world.world.network.mendAll();
-      assert.deepEqual([await world.ended(callers), world.runs.length], [["done", "here"], 1]);
+      // By a clock that is ahead, the job seems to be due again.
+      const expected = skewMs > 0 ? ["here", "overdue"] : ["done", "here"];
+      assert.deepEqual([await world.ended(callers), world.runs.length], [expected, 1]);
     });
   }
 

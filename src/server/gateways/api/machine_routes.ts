@@ -3,10 +3,13 @@
  *
  * @module
  */
+import { failureKindOf } from "../../../stores/typed/messages.ts";
 import {
   BYTES_MEDIA,
   bytesReply,
   READ_PROBLEMS,
+  type Reply,
+  type ResponseDescription,
   type Route,
   route,
   sendCommand,
@@ -14,6 +17,19 @@ import {
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
+
+const FAILURE_STATUS = { error: 409, invalid: 400 } as const;
+
+const HANDLER_FAILED: ResponseDescription = {
+  description: "The handler of a typed state machine threw the `error` in the body.",
+  media: BYTES_MEDIA,
+};
+
+/** The result of a custom state machine that is not in the typed format is a success. */
+function resultReply(result: Uint8Array): Reply {
+  const kind = failureKindOf(result);
+  return { ...bytesReply(result), ...kind !== null && { status: FAILURE_STATUS[kind] } };
+}
 
 const propose = route({
   operationId: "propose",
@@ -30,12 +46,13 @@ const propose = route({
       media: BYTES_MEDIA,
       headers: ["Raft-Index", "Idempotent-Replayed"],
     },
+    409: HANDLER_FAILED,
   },
   problems: WRITE_PROBLEMS,
   async handle(call) {
     const { index, result } = await sendCommand(call, call.body);
     call.responseHeaders["raft-index"] = String(index);
-    return bytesReply(result);
+    return resultReply(result);
   },
 });
 
@@ -54,12 +71,17 @@ const query = route({
       media: BYTES_MEDIA,
       headers: ["Raft-Index", "Raft-Age-Ms"],
     },
+    400: {
+      description: "A typed state machine found the query `invalid`.",
+      media: BYTES_MEDIA,
+    },
+    409: HANDLER_FAILED,
   },
   problems: [...READ_PROBLEMS, "too_large"],
   async handle(call) {
     const { index, result } = await sendQuery(call, call.body);
     call.responseHeaders["raft-index"] = String(index);
-    return bytesReply(result);
+    return resultReply(result);
   },
 });
 

@@ -81,7 +81,13 @@ function operationOf(route: Route): JsonObject {
   for (const status of new Set(codes.map((code) => PROBLEMS[code].status))) {
     const description = codes.filter((code) => PROBLEMS[code].status === status)
       .map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(" ");
-    responses[status] = contentOf({ description, ...problem });
+    const own = route.responses[status];
+    const asProblem = contentOf({ description, ...problem });
+    // A status can be a problem or a result of the route. The content type shows which.
+    responses[status] = own === undefined ? asProblem : {
+      description: `${description} ${own.description}`,
+      content: { ...asProblem["content"] as JsonObject, [own.media!]: {} },
+    };
   }
   responses[401] = contentOf({
     description: "`denied`: No certificate and no valid token.",

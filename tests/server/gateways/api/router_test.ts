@@ -67,6 +67,7 @@ const options = {
 } as const;
 const counter = defineStateMachine({ total: 0 })
   .command("add", z.int(), (state, amount) => state.total += amount)
+  .command("fail", () => assert.fail("sold out"))
   .query("total", (state) => state.total)
   .query("echo", z.string(), (_, text) => text || assert.fail("empty"));
 const nodes = {
@@ -183,8 +184,9 @@ async function send(line: string, sent: SendOptions = {}): Promise<Answer> {
     const text = JSON.stringify({ ...schema, $defs: document.components.schemas });
     z.fromJSONSchema(JSON.parse(text.replaceAll("components/schemas", "$defs"))).parse(json);
   }
-  if (status >= 400) assert.ok(description.includes(json.code) && json.fix[0], answer.body);
-  seen.add(`${operation.operationId} ${status}${status >= 400 ? ` ${json.code}` : ""}`);
+  const isProblem = status >= 400 && headers["content-type"] !== "application/octet-stream";
+  if (isProblem) assert.ok(description.includes(json.code) && json.fix[0], answer.body);
+  seen.add(`${operation.operationId} ${status}${isProblem ? ` ${json.code}` : ""}`);
   return answer;
 }
 
@@ -523,6 +525,20 @@ describe("HTTP API routes", () => {
     for (const line of [...READS, ...WRITES, "POST /v1/txn"]) {
       const machine = /propose|query|subscribe/.test(line) ? "keyValue" : "custom";
       assert.equal(await codeOf(line, { machine }), "wrong_state_machine");
+    }
+  });
+
+  it("gives a failure of a typed state machine a failing status, and keeps its body", async () => {
+    const failures = [
+      ["POST /v1/propose", '{"fail":null}', 409, "error"],
+      ["POST /v1/query", '{"echo":""}', 409, "error"],
+      ["POST /v1/query", '{"echo":1}', 400, "invalid"],
+    ] as const;
+    for (const [line, body, status, field] of failures) {
+      const response = await send(line, { body });
+      assert.deepEqual([response.status, Object.keys(JSON.parse(response.body))], [status, [
+        field,
+      ]]);
     }
   });
 

@@ -94,7 +94,7 @@ function jobOutcomeResult(
       },
     );
   }
-  if (outcome.isOverdue) {
+  if (state === "overdue") {
     throw new CommandFailure(`job "${name}" seems to be due, but was not run`, {
       exit: ExitCode.notAcquired,
       why: [

@@ -117,8 +117,7 @@ const PLAIN_NUMBER = /^(?:[+-]\d+|0|[1-9]\d*)(?:\.\d+)?$|^[+-]?\.\d+$/;
 /** The store orders values as text, in which 10 is less than 9. */
 function refuseNumericOrder(relation: CompareOperator, operand: string): void {
   const isOrder = relation === "<" || relation === ">";
-  // Every integer compares with 0 in the same way as text and as a number.
-  if (!isOrder || operand === "0" || !PLAIN_NUMBER.test(operand)) return;
+  if (!isOrder || !PLAIN_NUMBER.test(operand)) return;
   throw new UsageError(`Cannot use ${relation} with the number ${operand}`, {
     why: ["values are compared as text, in which 10 is less than 9"],
     fix: [

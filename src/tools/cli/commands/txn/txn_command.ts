@@ -140,7 +140,7 @@ export const txn = declareCommand({
     "then put KEY VALUE [--ttl DUR | --lease ID] [--previous]\n\n" +
     "then get KEY, then ls PREFIX, then del KEY [--prefix]\n\n" +
     "else … with the same steps\n\n" +
-    "Values are compared as text, so < and > refuse a plain number other than 0. Pad numbers " +
+    "Values are compared as text, so < and > refuse a plain number. Pad numbers " +
     "with zeros to the same length, or put the number in quotes to compare it as text. Deleting " +
     "an empty prefix requires --yes.\n\n" +
     "Words with spaces are quoted, as in a shell. Put JSON values in single quotes.\n\n" +

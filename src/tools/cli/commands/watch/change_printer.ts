@@ -13,6 +13,12 @@ export interface ChangeHandler {
   readonly isOver: boolean;
   /** Resolves when the handler is ready for the next change. */
   handle(change: KvChange): Promise<void>;
+  /** Waits for the program, and returns false if its last run has failed. */
+  hasSucceeded?(): Promise<boolean>;
+  /** Waits until a repeated or later run succeeds. Returns false if no run will follow. */
+  untilSuccess?(): Promise<boolean>;
+  /** Call this before you close the watch, because `handle` may be waiting for a retry. */
+  stopRetrying?(): void;
   /** Called for a prefix or range that has no `--initial` keys, in the modes that run per state. */
   handleEmptyRange?(revision: Index): void;
   /** Called if the watch ends early. Stops a child process that would run until the next change. */

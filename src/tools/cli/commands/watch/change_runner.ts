@@ -16,7 +16,8 @@ import type { ChangeHandler } from "./change_printer.ts";
 /**
  * The ways to handle changes that arrive while the command is running:
  *
- * - `queue`: run the command once for each change, in order.
+ * - `queue`: run the command for each change, in order. A failed run is repeated until it
+ *   succeeds, and later changes wait.
  * - `latest`: wait for the command to exit, then run it for the newest change only. A failed run
  *   is repeated until it succeeds or a newer change replaces it.
  * - `restart`: terminate the command, then run it for the newest change. If the command fails on
@@ -68,6 +69,8 @@ export class ChangeRunner implements ChangeHandler {
   #runLoopPromise: Promise<void> | null = null;
   /** The exit code of the last run that was not stopped. */
   #lastExitCode = 0;
+  /** Resolves the promise of `untilSuccess`. */
+  #onOutcome: ((hasSucceeded: boolean) => void) | null = null;
 
   constructor(options: ChangeRunnerOptions) {
     this.#options = options;
@@ -82,7 +85,23 @@ export class ChangeRunner implements ChangeHandler {
     const { mode, withPrevious } = this.#options;
     this.#retryMs = RETRY_MS_FIRST;
     this.#requestRun(childInputForChange(change, withPrevious));
-    if (mode === "queue") await this.#runLoopPromise;
+    if (mode === "queue" && !await this.hasSucceeded()) await this.untilSuccess();
+  }
+
+  async hasSucceeded(): Promise<boolean> {
+    await this.#runLoopPromise;
+    return this.#lastExitCode === 0;
+  }
+
+  untilSuccess(): Promise<boolean> {
+    if (this.isOver || this.#isEnding) return Promise.resolve(false);
+    return new Promise((resolve) => this.#onOutcome = resolve);
+  }
+
+  stopRetrying(): void {
+    this.#isEnding = true;
+    this.#cancelRetry();
+    this.#onOutcome?.(false);
   }
 
   handleEmptyRange(revision: Index): void {
@@ -97,8 +116,7 @@ export class ChangeRunner implements ChangeHandler {
   }
 
   async end(): Promise<CommandResult> {
-    this.#isEnding = true;
-    this.#cancelRetry();
+    this.stopRetrying();
     await this.#runLoopPromise;
     return { document: { exit: this.#lastExitCode }, exit: this.#lastExitCode, isPrinted: true };
   }
@@ -106,7 +124,7 @@ export class ChangeRunner implements ChangeHandler {
   /** Does not signal the command, because this process's signals are already forwarded to it. */
   stop(): void {
     this.#pendingRun = null;
-    this.#cancelRetry();
+    this.stopRetrying();
     this.#isStopping = true;
   }
 
@@ -137,11 +155,12 @@ export class ChangeRunner implements ChangeHandler {
   }
 
   #onExit(run: ChildInput, exit: number): void {
-    const { clock, mode, onFailure, onOver } = this.#options;
+    const { clock, onFailure, onOver } = this.#options;
     this.#lastExitCode = exit;
+    if (exit === 0 || this.isOver) this.#onOutcome?.(exit === 0);
     if (exit === 0) return;
     if (this.isOver) return onOver(exit);
-    const isRetried = mode === "latest" && this.#pendingRun === null && !this.#isEnding;
+    const isRetried = this.#pendingRun === null && !this.#isEnding;
     if (!isRetried) return onFailure(exit, null);
     onFailure(exit, this.#retryMs);
     this.#retryTimer = clock.setTimer(() => this.#requestRun(run), this.#retryMs);

@@ -138,11 +138,21 @@ async function handleChanges(
   const isPerState = execMode !== "queue";
   let taken = 0;
   let isMet = false;
+  let isFinished = false;
+  /** Call this if the stop condition holds. After a failed run, the watch continues until a success. */
+  const mayFinish = async (): Promise<boolean> => {
+    if (await handler.hasSucceeded?.() !== false) return true;
+    void handler.untilSuccess!().then((hasSucceeded) => {
+      isFinished = hasSucceeded;
+      watch.close();
+    });
+    return false;
+  };
   const emptyAt = isPerState && initial && isRange ? await watch.revisionIfEmpty() : null;
   if (emptyAt !== null) {
     handler.handleEmptyRange?.(emptyAt);
     taken += 1;
-    if (taken >= count) return "met";
+    if (taken >= count && await mayFinish()) return "met";
   }
   for await (const change of watch) {
     taken += 1;
@@ -152,9 +162,11 @@ async function handleChanges(
     await handler.handle(change);
     if (handler.isOver) return "unwanted";
     // The revision is 0 during the `--initial` values, which must all be delivered.
-    if ((isMet && watch.revision > 0) || taken >= count) return "met";
+    const isLast = (isMet && watch.revision > 0) || taken >= count;
+    if (isLast && await mayFinish()) return "met";
   }
-  return handler.isOver ? "unwanted" : "ended";
+  if (handler.isOver) return "unwanted";
+  return isFinished ? "met" : "ended";
 }
 
 /** Suggests `--prefix`, because `raft watch flags/` would otherwise wait forever. */
@@ -199,12 +211,16 @@ function reportOutages(context: CommandContext, clock: Clock, watch: KeyValueWat
 function closeWatchAtTimeout(
   context: CommandContext,
   clock: Clock,
-  watch: KeyValueWatch,
+  { watch, handler }: { readonly watch: KeyValueWatch; readonly handler: ChangeHandler },
 ): () => void {
+  const close = (): void => {
+    handler.stopRetrying?.();
+    watch.close();
+  };
   let cancel: (() => void) | null = () => {};
   // Wait until a node accepts the watch, because an earlier timeout must fail the command.
   watch.ready().then(() => {
-    if (cancel !== null) cancel = onTimeout(context, clock, () => watch.close());
+    if (cancel !== null) cancel = onTimeout(context, clock, close);
   }, () => {});
   return () => {
     cancel?.();
@@ -312,11 +328,13 @@ export const watch = declareCommand({
     "handles changes that arrive while the command runs: queue runs it once per change, latest " +
     "runs it once for the last change, and restart sends SIGTERM and starts it again. The exit " +
     "code is that of the last run.\n\n" +
+    "With queue and latest, a failed run is repeated after 1s, and then with a backoff of up to " +
+    "30s, until it succeeds or the watch ends. With queue, later changes wait; with latest, a " +
+    "newer change replaces the run. --count and --until end the watch only after a successful " +
+    "run. Exit codes 126 and 127 end it at once. With restart, any failure does.\n\n" +
     "With latest and restart, one transaction causes one run, which gets the last of its " +
     "changes. --initial causes one run for all keys. If a prefix or range has no keys, that run " +
-    "has the operation empty and counts as one change. With latest, a failed run is repeated " +
-    "after 1s, and then with a backoff of up to 30s, until it succeeds, a newer change replaces " +
-    "it, or the watch ends. With restart, the watch exits if the command fails.\n\n" +
+    "has the operation empty and counts as one change.\n\n" +
     "--from replays the history from an earlier revision, and exits with code 3 if that " +
     "revision has been compacted. --timeout ends the watch, with exit code 4 if --count or " +
     "--until was not reached.",
@@ -357,7 +375,7 @@ export const watch = declareCommand({
     const releases = [
       onStopSignals(context, stop, () => handler.kill?.()),
       reportOutages(context, clock, watch),
-      closeWatchAtTimeout(context, clock, watch),
+      closeWatchAtTimeout(context, clock, { watch, handler }),
       ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
     ];
     try {

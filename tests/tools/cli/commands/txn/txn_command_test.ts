@@ -27,7 +27,8 @@ describe("raft txn", () => {
       "if stock > '9'": 4,
       'value("stock") > "9"': 4,
       "if stock > 09": 0,
-      "if stock > 0": 0,
+      "if stock > 0": 2,
+      "if stock > 00": 0,
       "if stock = 10": 0,
       "if stock version < 9": 0,
     };

@@ -59,7 +59,7 @@ async function run(mode: ExecMode) {
   })();
   await runPendingWork();
   assert.deepEqual(host.keys, ["a"]);
-  host.runs[0]!.end(mode === "restart" ? 143 : 1);
+  host.runs[0]!.end({ restart: 143, latest: 1, queue: 0 }[mode]);
   await runPendingWork();
   return { host, runner, given, exits };
 }
@@ -80,11 +80,11 @@ describe("ChangeRunner", () => {
     assert.deepEqual(host.keys, ["a", "b"]);
     host.runs[1]!.end(0);
     await runPendingWork();
-    host.runs[2]!.end(7);
+    host.runs[2]!.end(0);
     await given;
     assert.deepEqual(host.keys, ["a", "b", "c"]);
-    assert.equal((await runner.end()).exit, 7);
-    assert.deepEqual(exits, [1, 7]);
+    assert.equal((await runner.end()).exit, 0);
+    assert.deepEqual(exits, []);
   });
 
   it("skips superseded changes in latest mode", async () => {

@@ -1,4 +1,4 @@
-/** Tests `raft watch -- CMD` in the modes `latest` and `restart`, against simulated nodes. */
+/** Tests `raft watch -- CMD` against simulated nodes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { WATCH_RESPONSE_BYTES } from "../../../../../src/base/limits.ts";
@@ -61,8 +61,8 @@ for (const mode of ["latest", "restart"]) {
         const watch = world.start(`watch --prefix p/ ${condition} ${tail}`);
         await finishRuns(world);
         await putAll(world, ["p/a", "p/b", "p/c"], "new");
-        (await run(world, 2)).end(7);
-        assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [7, 2]);
+        (await run(world, 2)).end(0);
+        assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [0, 2]);
       }
     });
   });
@@ -88,17 +88,40 @@ describe("a command of raft watch that fails", () => {
     assert.deepEqual(values, ["old", "old", "old", "old", "new"]);
   });
 
-  it("is not repeated after --timeout or a signal has ended the watch", async () => {
-    for (const [flags, exit] of [[" -t 800ms", 9], ["", 143]] as const) {
-      const world = await newWorld();
-      await putAll(world, ["k"]);
-      const watch = world.start(`watch k --initial --exec-mode latest${flags} -- work`);
-      (await run(world, 1)).end(9);
-      await world.pass(100);
-      if (flags === "") watch.host.signal("SIGTERM");
-      assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [exit, 1]);
-    }
+  it("is repeated in queue mode before the next change, and does not count for --count", async () => {
+    const world = await newWorld();
+    await putAll(world, ["a", "b", "c"]);
+    const watch = world.start("watch --initial --count 2 -- work");
+    for (const [at, exit] of [1, 0, 1, 0].entries()) (await run(world, at + 1)).end(exit);
+    assert.equal((await world.outcome(watch)).exit, 0);
+    assert.deepEqual(await finishRuns(world), ["put a", "put a", "put b", "put b"]);
   });
+
+  it("does not count for --count in latest mode, where a newer change can still replace it", async () => {
+    const world = await newWorld();
+    await putAll(world, ["k"], "old");
+    const watch = world.start("watch k --initial --exec-mode latest --count 1 -- work");
+    (await run(world, 1)).end(1);
+    await putAll(world, ["k"], "new");
+    (await run(world, 2)).end(0);
+    assert.equal((await world.outcome(watch)).exit, 0);
+    assert.equal(world.programs[1]!.environment["RAFT_WATCH_VALUE"], "new");
+  });
+
+  for (const mode of ["queue", "latest"]) {
+    it(`is not repeated in ${mode} mode after --timeout or a signal has ended the watch`, async () => {
+      const endings = [[" -t 800ms", 9], [" -t 800ms --count 1", 125], ["", 143]] as const;
+      for (const [flags, exit] of endings) {
+        const world = await newWorld();
+        await putAll(world, ["k", "later"]);
+        const watch = world.start(`watch --initial --exec-mode ${mode}${flags} -- work`);
+        (await run(world, 1)).end(9);
+        await world.pass(100);
+        if (flags === "") watch.host.signal("SIGTERM");
+        assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [exit, 1]);
+      }
+    });
+  }
 
   it("ends the watch with its exit code in restart mode, unless a change stopped it", async () => {
     const world = await newWorld();
