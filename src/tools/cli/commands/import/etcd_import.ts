@@ -14,30 +14,22 @@ import { responseBytes } from "../../../../stores/key_value/key_value_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KeyValue } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type { KvKeys } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Cluster } from "../../cluster_client.ts";
 import type { EtcdSource } from "./etcd_source.ts";
-import { LeaseCopies } from "./lease_copies.ts";
-import { PutWindow } from "./put_window.ts";
+import type { KeyWriter } from "./key_writer.ts";
+import type { LeaseCopies } from "./lease_copies.ts";
 
 export class EtcdImport {
-  readonly putWindow = new PutWindow();
   readonly #source: EtcdSource;
-  readonly #cluster: Cluster;
-  readonly #timeoutMs: number;
+  readonly #writer: KeyWriter;
   /** Maps etcd lease ids to local ones. Null means that the lease has expired in etcd. */
   readonly #leaseIdsByEtcdId = new Map<bigint, Index | null>();
   readonly #leaseCopies: LeaseCopies;
   #lastKeyNumber = 0;
 
-  constructor(source: EtcdSource, cluster: Cluster, { timeoutMs }: { readonly timeoutMs: number }) {
+  constructor(source: EtcdSource, writer: KeyWriter, leaseCopies: LeaseCopies) {
     this.#source = source;
-    this.#cluster = cluster;
-    this.#timeoutMs = timeoutMs;
-    this.#leaseCopies = new LeaseCopies(cluster, { timeoutMs });
-  }
-
-  get expiredKeyCount(): number {
-    return this.#leaseCopies.expiredKeyCount;
+    this.#writer = writer;
+    this.#leaseCopies = leaseCopies;
   }
 
   /** Includes leases that an earlier import created. */
@@ -57,9 +49,9 @@ export class EtcdImport {
         progress(this.#lastKeyNumber);
       }
     } finally {
-      await this.putWindow.drain();
+      await this.#writer.window.drain();
     }
-    if (prefix.length > 0 || this.putWindow.failure !== null) return;
+    if (prefix.length > 0 || this.#writer.window.failure !== null) return;
     await this.#copyLeases(await this.#source.listLeaseIds());
   }
 
@@ -106,14 +98,11 @@ export class EtcdImport {
     const recordNumber = this.#lastKeyNumber += 1;
     const leaseId = lease === 0n ? 0 : this.#leaseIdsByEtcdId.get(lease) ?? null;
     if (leaseId === null) {
-      this.#leaseCopies.expiredKeyCount += 1;
+      this.#writer.expiredCount += 1;
       return true;
     }
-    if (leaseId !== 0) {
-      return await this.#leaseCopies.put(this.putWindow, { recordNumber, key, value, leaseId });
-    }
-    const send = () => this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs });
-    return await this.putWindow.add({ recordNumber, key, bytes: key.length + value.length, send });
+    const lifetime = leaseId === 0 ? null : { type: "lease" as const, leaseId };
+    return await this.#writer.add({ recordNumber, key, value, lifetime });
   }
 
   async #copyLease(etcdId: bigint): Promise<void> {

@@ -36,6 +36,16 @@ class ListScanner {
   #isEscaped = false;
   /** Nesting depth at which the current element started, or -1 outside an element. */
   #elementDepth = -1;
+  /** The number of elements in the current document so far. */
+  #elementCount = 0;
+  /** The number of keys after the last document. Null unless that has `"more": true`. */
+  #remainingKeyCount: number | null = null;
+  #hasMissingPage = false;
+
+  /** True if an etcd export has `"more": true`, and no document with the remaining keys follows. */
+  get isIncomplete(): boolean {
+    return this.#hasMissingPage || this.#remainingKeyCount !== null;
+  }
 
   get isBetweenDocuments(): boolean {
     return this.#documentSkeleton === "";
@@ -65,13 +75,23 @@ class ListScanner {
       if (this.#depth > this.#elementDepth) return true;
       this.#elementDepth = -1;
       this.#documentSkeleton += "{}";
+      this.#elementCount += 1;
       return true;
     }
     if (!this.#appendToSkeleton(byte)) return false;
     if (this.#depth > 0) return true;
     const isList = isListOfKeys(this.#documentSkeleton);
+    if (isList) this.#endPage(JSON.parse(this.#documentSkeleton));
     this.#documentSkeleton = "";
     return isList;
+  }
+
+  /** etcd's `count` includes the keys of all later pages. */
+  #endPage({ count = 0, more }: JsonObject): void {
+    const expectedCount = this.#remainingKeyCount;
+    if (expectedCount !== null && Number(count) !== expectedCount) this.#hasMissingPage = true;
+    this.#remainingKeyCount = more === true ? Number(count) - this.#elementCount : null;
+    this.#elementCount = 0;
   }
 
   #appendToSkeleton(byte: number): boolean {
@@ -104,6 +124,7 @@ function isObjectArray(elements: Json): boolean {
 /** Yields the array elements of one or more concatenated documents. */
 export async function* splitJsonArray(
   chunks: AsyncIterable<Uint8Array>,
+  onIncomplete?: () => void,
 ): AsyncGenerator<ListElement, void> {
   const scanner = new ListScanner();
   let held: Uint8Array[] = [];
@@ -130,6 +151,7 @@ export async function* splitJsonArray(
     if (heldBytes > IMPORT_LINE_BYTES_MAX) return yield { bytes: null, endBytes: before };
   }
   if (!scanner.isBetweenDocuments) yield { bytes: null, endBytes: before };
+  if (scanner.isIncomplete) onIncomplete?.();
 }
 
 /**
@@ -171,8 +193,16 @@ export function parseEtcdKey(text: string): ImportedItem {
   const key = decodeBase64Field(document, { field: "key", source: text });
   const value = decodeBase64Field(document, { field: "value", source: text });
   checkSizes({ key, value });
-  const hadLease = Number(document["lease"] ?? 0) !== 0;
-  return { key, value, ttlMs: null, etcdLease: null, hadLease, hadFlags: false };
+  const hasUnknownTtl = Number(document["lease"] ?? 0) !== 0;
+  return {
+    key,
+    value,
+    ttlMs: null,
+    etcdLease: null,
+    hadLease: false,
+    hasUnknownTtl,
+    hadFlags: false,
+  };
 }
 
 /** etcd and Consul write an empty value as a missing or null field. */

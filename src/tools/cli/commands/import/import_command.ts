@@ -13,16 +13,20 @@ import {
   settings,
   type SettingValues,
   text,
+  toggle,
 } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { decodeLeniently } from "../../../../base/decode_text.ts";
 import { REVISION_ABOVE_MAX } from "../../../../base/limits.ts";
+import type { Index } from "../../../../base/types.ts";
+import type { KvLifetime } from "../../../../core/wire/messages/kv_messages.ts";
 import { prefixRange } from "../../../../client/key_value/key_range.ts";
+import { shellWord } from "../../bytes_text.ts";
 import { EtcdImport } from "./etcd_import.ts";
 import { EtcdSource } from "./etcd_source.ts";
 import { type ImportFile, openImport } from "./import_file.ts";
+import { KeyWriter } from "./key_writer.ts";
 import { LeaseCopies } from "./lease_copies.ts";
-import { PutWindow } from "./put_window.ts";
 import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
 import { raiseRevision } from "./revision_raise.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
@@ -34,28 +38,32 @@ import { readTextFile } from "../../read_text_file.ts";
 import { requireStandardInput } from "../../terminal.ts";
 
 interface ImportState {
-  readonly window: PutWindow;
+  readonly writer: KeyWriter;
   readonly recordNoun: ImportFile["recordNoun"];
-  /** Recreates the leases whose ids were chosen by etcd clients. */
-  readonly leaseCopies: LeaseCopies;
   /** Number of keys whose lease was not recreated. */
   leases: number;
   /** Number of keys whose Consul flags were dropped. */
   flags: number;
+  /** Number of keys that were skipped because the file lacks their time to live. */
+  unknownTtlCount: number;
+  /** True if an etcd export declares that it lacks keys. */
+  isFileIncomplete: boolean;
   /** Null until `raiseRevision` has run. */
   revisionNotes: string[] | null;
   /** The first invalid record. That record and all later ones were not sent. */
   badRecord: { readonly number: number; readonly fault: UsageError } | null;
 }
 
+const REPEAT_IS_SAFE = "this is safe, because a key may already have its imported value";
+
 /** Stops at the first invalid record or failed put. */
 async function sendRecords(
   context: CommandContext,
-  { file, above }: { readonly file: string; readonly above: number | undefined },
+  file: string,
+  { above, overwrite }: ImportFlags,
 ): Promise<ImportState> {
   const { host, globals: { timeoutMs, yes: allowEmpty } } = context;
   const cluster = await context.cluster();
-  const { keyValue } = cluster;
   const { files } = await context.runtime();
   const isInput = file === "-";
   if (!isInput) await refuseEtcdDirectory(files, file);
@@ -65,15 +73,20 @@ async function sendRecords(
     ])
     : host.files.chunks(file);
   const totalBytes = isInput ? 0 : await files.size(file) ?? 0;
-  const { recordNoun, records, revision: source } = await openImport(chunks, { allowEmpty });
+  let isFileIncomplete = false;
+  const { recordNoun, records, revision: source } = await openImport(chunks, {
+    allowEmpty,
+    onIncomplete: () => isFileIncomplete = true,
+  });
   const leaseCopies = new LeaseCopies(cluster, { timeoutMs });
-  const window = new PutWindow();
-  const counts = { leases: 0, flags: 0 };
-  const result: ImportState = {
-    window,
+  const writer = new KeyWriter(context, cluster.keyValue, { overwrite });
+  const { window } = writer;
+  const result: Omit<ImportState, "isFileIncomplete"> = {
+    writer,
     recordNoun,
-    leaseCopies,
-    ...counts,
+    leases: 0,
+    flags: 0,
+    unknownTtlCount: 0,
     revisionNotes: null,
     badRecord: null,
   };
@@ -82,7 +95,7 @@ async function sendRecords(
     try {
       for await (const record of records) {
         number = record.number;
-        const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.parse();
+        const { key, value, ttlMs, etcdLease, hadLease, hasUnknownTtl, hadFlags } = record.parse();
         // Parse the first record before this, so that a file in the wrong format changes nothing.
         result.revisionNotes ??= await raiseRevision(context, { source, above });
         const leaseId = etcdLease && await leaseCopies.grantIfPossible(etcdLease.etcdId, {
@@ -94,13 +107,11 @@ async function sendRecords(
         });
         if (hadLease || (etcdLease !== null && leaseId === null)) result.leases += 1;
         if (hadFlags) result.flags += 1;
-        const lifetime = ttlMs === null ? {} : { lifetime: { type: "ttl" as const, ttlMs } };
-        const send = () => keyValue.put(key, value, { timeoutMs, ...lifetime });
-        const bytes = key.length + value.length;
-        const isSent = leaseId === null
-          ? await window.add({ recordNumber: number, key, bytes, send })
-          : await leaseCopies.put(window, { recordNumber: number, key, value, leaseId });
-        if (!isSent) break;
+        const lifetime = lifetimeOf(leaseId, ttlMs);
+        if (hasUnknownTtl) {
+          result.unknownTtlCount += 1;
+          context.warn(`skipped ${shellWord(key)}: the file lacks the time to live of its lease`);
+        } else if (!await writer.add({ recordNumber: number, key, value, lifetime })) break;
         if (totalBytes > 0) progress(record.endBytes, totalBytes);
         // If the input cannot be decoded from here on, the error belongs to the next record.
         number += 1;
@@ -113,24 +124,30 @@ async function sendRecords(
       await window.drain();
     }
   });
-  return result;
+  return { ...result, isFileIncomplete };
+}
+
+function lifetimeOf(leaseId: Index | null, ttlMs: number | null): KvLifetime | null {
+  if (leaseId !== null) return { type: "lease", leaseId };
+  return ttlMs === null ? null : { type: "ttl", ttlMs };
 }
 
 function importNotes(
-  { recordNoun, leaseCopies: { expiredKeyCount }, leases, flags, revisionNotes }: ImportState,
+  { recordNoun, writer, leases, flags, revisionNotes }: ImportState,
 ): string[] {
   const time = recordNoun === "line"
     ? "and now have a TTL equal to the remaining lease time"
     : "whose TTL is not in the file: these keys no longer expire";
   return [
     ...(leases === 0 ? [] : [`${leases} of the keys belonged to leases, ${time}`]),
-    ...expiredLeaseNote(expiredKeyCount),
+    ...expiredLeaseNote(writer.expiredCount),
     ...(flags === 0 ? [] : [`${flags} of the keys had Consul flags, which were not imported`]),
     ...revisionNotes ?? [],
   ];
 }
 
 const importSettings = settings({
+  overwrite: toggle({ summary: "Replace the keys that have another value in the cluster" }),
   above: optional(integer({
     placeholder: "REVISION",
     summary: "Raise the cluster's revision above this number, even if the store has keys. This " +
@@ -166,9 +183,9 @@ const importSettings = settings({
   })),
 });
 
-type EtcdFlags = SettingValues<(typeof importSettings)["shape"]>;
+type ImportFlags = SettingValues<(typeof importSettings)["shape"]>;
 
-async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<EtcdSource> {
+async function openEtcd({ host }: CommandContext, flags: ImportFlags): Promise<EtcdSource> {
   const readPemText = async (path: string | undefined): Promise<string | undefined> =>
     path === undefined ? undefined : decodeLeniently(await host.files.read(path));
   const { etcdUser: name, etcdPassword } = flags;
@@ -191,10 +208,12 @@ async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<Etc
   return source;
 }
 
-async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promise<CommandResult> {
+async function importFromEtcd(context: CommandContext, flags: ImportFlags): Promise<CommandResult> {
   const { timeoutMs } = context.globals;
   const source = await openEtcd(context, flags);
-  const copy = new EtcdImport(source, await context.cluster(), { timeoutMs });
+  const cluster = await context.cluster();
+  const writer = new KeyWriter(context, cluster.keyValue, flags);
+  const copy = new EtcdImport(source, writer, new LeaseCopies(cluster, { timeoutMs }));
   const prefix = new TextEncoder().encode(flags.prefix ?? "");
   const show = (count: number): string => counted(count, "key");
   const count = await source.countKeys(prefixRange(prefix));
@@ -210,25 +229,27 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
       show,
     );
   } catch (error) {
-    if (copy.putWindow.appliedCount === 0) throw error;
+    if (writer.importedCount === 0) throw error;
     throw partialImportError(error, {
       what: "the import is incomplete",
-      keys: copy.putWindow.appliedCount,
+      keys: writer.importedCount,
     });
   }
-  const { appliedCount: keys, failure } = copy.putWindow;
+  const { importedCount: keys, expiredCount: expired, window: { failure } } = writer;
   if (failure !== null) {
     throw partialImportError(failure.error, {
       what: `key ${failure.number} was not imported`,
       keys,
     });
   }
-  const { leaseCount: leases, expiredKeyCount: expired } = copy;
+  const warnings = [...expiredLeaseNote(expired), ...revisionNotes];
+  checkNothingSkipped(context, { writer, warnings });
+  const { leaseCount: leases } = copy;
   const copied = `${counted(keys, "key")} and ${counted(leases, "lease")}`;
   return {
     document: { keys, leases, expired, etcdRevision: source.revision },
     text: `imported ${copied}, as of revision ${source.revision}`,
-    warnings: [...expiredLeaseNote(expired), ...revisionNotes],
+    warnings,
   };
 }
 
@@ -243,7 +264,7 @@ function partialImportError(
     why: [...report.why, `imported before the failure: ${counted(keys, "key")}`],
     fix: [
       ...report.fix,
-      "then run the import again; this is safe, because it writes the same values",
+      `then run the import again; ${REPEAT_IS_SAFE}`,
     ],
     isRetryable: report.retryable,
     ...(error instanceof Error ? { cause: error } : {}),
@@ -256,10 +277,46 @@ function expiredLeaseNote(expired: number): string[] {
     : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
 }
 
-function checkComplete({ window, recordNoun, badRecord }: ImportState): void {
-  const { appliedCount, failure } = window;
+interface ImportEnd extends Partial<Pick<ImportState, "unknownTtlCount" | "isFileIncomplete">> {
+  readonly writer: KeyWriter;
+  /** The warnings of a successful import, which also apply if keys were skipped. */
+  readonly warnings: readonly string[];
+}
+
+/** Call this after the whole input was read. */
+function checkNothingSkipped(
+  context: CommandContext,
+  { writer: { conflictCount, importedCount }, warnings, unknownTtlCount = 0, isFileIncomplete }:
+    ImportEnd,
+): void {
+  const why: string[] = [];
+  const fix: string[] = [];
+  if (conflictCount > 0) {
+    why.push(`skipped ${counted(conflictCount, "key")} with another value in the cluster`);
+    fix.push("to replace those values, repeat the import with --overwrite");
+  }
+  if (unknownTtlCount > 0) {
+    why.push(`skipped ${counted(unknownTtlCount, "key")} with a lease, which would never expire`);
+    fix.push("to copy the leases too: raft import --from-etcd HOST:PORT");
+  }
+  if (isFileIncomplete) {
+    why.push('the export has "more": true, so it lacks keys');
+    fix.push("export the keys again without --limit, and import that file");
+  }
+  if (why.length === 0) return;
+  warnings.forEach(context.warn);
+  throw new CommandFailure("the import is incomplete", {
+    exit: ExitCode.condition,
+    applied: importedCount > 0 ? "unknown" : "no",
+    why: [...why, `imported ${counted(importedCount, "key")}`],
+    fix,
+  });
+}
+
+function checkComplete({ writer, recordNoun, badRecord }: ImportState): void {
+  const { importedCount: appliedCount, window: { failure } } = writer;
   const count = `${counted(appliedCount, "key")} ${appliedCount === 1 ? "was" : "were"} imported`;
-  const again = "import the whole file again; this is safe, because it writes the same values";
+  const again = `import the whole file again; ${REPEAT_IS_SAFE}`;
   if (failure !== null) {
     const report = toErrorReport(failure.error, { isWrite: true });
     throw new CommandFailure(
@@ -292,13 +349,16 @@ export const importKeys = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Import a raft, Consul or etcd export, or a running etcd",
-  description: "Reads FILE or standard input, and writes each key. Other keys are unchanged, and " +
-    "this cluster assigns new revisions. The input can be the output of raft export, consul kv " +
+  description: "Reads FILE or standard input, and writes each key that the cluster lacks. " +
+    "This cluster assigns new revisions. The input can be the output of raft export, consul kv " +
     "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to strings.\n\n" +
+    "A key that exists with another value is skipped and listed, and the exit code is then 4. " +
+    "--overwrite replaces such keys.\n\n" +
     "In a raft export, a key's ttlMs counts from the time of the import. A lease whose id was " +
     "chosen by an etcd client is recreated, so that the client can keep it alive. Keys of " +
-    "other leases get the remaining lease time as their TTL. Consul and etcd exports contain " +
-    "no expiry times, so their keys never expire. Consul flags are not imported. An etcd " +
+    "other leases get the remaining lease time as their TTL. An etcd export contains no " +
+    "expiry times, so its keys with a lease are skipped, with exit code 4. That is also the " +
+    'exit code if it has "more": true. Consul sessions and flags are not imported. An etcd ' +
     "export in which no key has a value is rejected, because it probably comes from " +
     "--keys-only; add --yes to import the empty values.\n\n" +
     "An invalid line or key stops the import with exit code 2. Earlier keys are imported, and " +
@@ -332,18 +392,20 @@ export const importKeys = declareCommand({
       if (named === undefined) return await importFromEtcd(context, options);
       throw new UsageError("Cannot use both FILE and --from-etcd");
     }
-    const { above, ...etcdFlags } = options;
+    const { above: _above, overwrite: _overwrite, ...etcdFlags } = options;
     if (Object.values(etcdFlags).some((value) => value !== undefined)) {
       throw new UsageError("--prefix and the --etcd-… flags require --from-etcd");
     }
     const file = named ?? "-";
-    const result = await sendRecords(context, { file, above });
+    const result = await sendRecords(context, file, options);
     checkComplete(result);
-    const { window: { appliedCount: keys }, leases, flags } = result;
+    const warnings = importNotes(result);
+    checkNothingSkipped(context, { ...result, warnings });
+    const { writer: { importedCount: keys }, leases, flags } = result;
     return {
       document: { keys, leases, flags },
       text: `imported ${counted(keys, "key")}`,
-      warnings: importNotes(result),
+      warnings,
     };
   },
 });

@@ -12,7 +12,12 @@ import { IMPORT_HELD_BYTES_MAX } from "../../../../base/limits.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { INTEGER_MAX } from "../../../../base/types.ts";
 import { markedToUtf8 } from "../../decode_chunks.ts";
-import { parseConsulKey, parseEtcdKey, splitJsonArray } from "./foreign_export.ts";
+import {
+  type ListElement,
+  parseConsulKey,
+  parseEtcdKey,
+  splitJsonArray,
+} from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
 import { type KeyMap, readKeyMap } from "./key_map.ts";
 import { MAGIC_BYTES, refuseBinary, refuseNonJson } from "../snapshot/wrong_format.ts";
@@ -51,6 +56,8 @@ const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
 export interface ImportOptions {
   /** True to accept an etcd export in which no key has a value. */
   readonly allowEmpty: boolean;
+  /** Called after the last record, if an etcd export declares that it lacks keys. */
+  readonly onIncomplete?: () => void;
 }
 
 /**
@@ -59,7 +66,7 @@ export interface ImportOptions {
  */
 export async function openImport(
   chunks: AsyncIterable<Uint8Array>,
-  { allowEmpty }: ImportOptions,
+  { allowEmpty, onIncomplete }: ImportOptions,
 ): Promise<ImportFile> {
   const { head: start, all } = await peekHead(chunks, (head) => head.length >= MAGIC_BYTES);
   refuseBinary(start);
@@ -74,13 +81,16 @@ export async function openImport(
   const text = markedToUtf8(all, notTextError);
   const { head, all: records } = await peekHead(text, (head) => !UNDECIDED.test(head));
   if (CONSUL.test(head)) {
-    return { recordNoun: "key", records: recordsFromJsonList(records, parseConsulKey) };
+    return {
+      recordNoun: "key",
+      records: recordsFromJsonList(splitJsonArray(records), parseConsulKey),
+    };
   }
   if (ETCD.test(head)) {
     const { head: opening, all: list } = await peekHead(records, (head) => head.includes('"kvs"'));
     const digits = ETCD_REVISION.exec(opening)?.[1];
     const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
-    const keys = recordsFromJsonList(list, parseEtcdKey);
+    const keys = recordsFromJsonList(splitJsonArray(list, onIncomplete), parseEtcdKey);
     return {
       recordNoun: "key",
       records: allowEmpty ? keys : await rejectKeysOnlyExport(keys),
@@ -95,7 +105,7 @@ export async function openImport(
 
 /**
  * Rejects an etcd export in which no key has a value. It probably comes from `--keys-only`, and
- * would overwrite existing values with empty ones.
+ * would store empty values.
  */
 async function rejectKeysOnlyExport(
   records: AsyncGenerator<ImportRecord, void>,
@@ -186,11 +196,11 @@ async function* recordsFromKeyMap({ items, bytes }: KeyMap): AsyncGenerator<Impo
 }
 
 async function* recordsFromJsonList(
-  chunks: AsyncIterable<Uint8Array>,
+  elements: AsyncIterable<ListElement>,
   parse: (text: string) => ImportedItem,
 ): AsyncGenerator<ImportRecord, void> {
   let number = 0;
-  for await (const { bytes, endBytes } of splitJsonArray(chunks)) {
+  for await (const { bytes, endBytes } of elements) {
     number += 1;
     const read = (): ImportedItem => {
       if (bytes === null) {

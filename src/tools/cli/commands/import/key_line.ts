@@ -21,6 +21,8 @@ export interface ImportedItem {
   readonly etcdLease: { readonly etcdId: bigint; readonly ttlMs: number } | null;
   /** True if the key had a lease or a Consul session that the import cannot recreate. */
   readonly hadLease: boolean;
+  /** True if the key must expire, but the export lacks its time to live. */
+  readonly hasUnknownTtl?: boolean;
   /** True if the key had Consul flags, which the key-value store does not support. */
   readonly hadFlags: boolean;
 }

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { LeaseNotFoundError } from "../../../../client/key_value/key_value_response.ts";
 import { InternalError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import type { Index } from "../../../../base/types.ts";
@@ -12,7 +11,6 @@ import { formatEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { decodeKvResult, encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
 import type { Cluster } from "../../cluster_client.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import type { PutWindow } from "./put_window.ts";
 
 export interface LeaseTime {
   /** The full TTL, to which each keep-alive resets the lease. */
@@ -20,16 +18,7 @@ export interface LeaseTime {
   readonly remainingMs: number;
 }
 
-export interface LeasedKey {
-  readonly recordNumber: number;
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly leaseId: Index;
-}
-
 export class LeaseCopies {
-  /** Number of keys that were skipped because their lease expired before they were copied. */
-  expiredKeyCount = 0;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
   readonly #grantedLeaseIds = new Map<bigint, Index | null>();
@@ -76,24 +65,6 @@ export class LeaseCopies {
       // retry gets a new index.
       if (result.etcdId === etcdId) return await this.#existingLeaseId(etcdId);
     }
-  }
-
-  /**
-   * Counts the key as expired if its lease no longer exists. Returns false if an earlier put has
-   * failed.
-   */
-  async put(window: PutWindow, { recordNumber, key, value, leaseId }: LeasedKey): Promise<boolean> {
-    const lifetime = { type: "lease", leaseId } as const;
-    const send = async (): Promise<void> => {
-      try {
-        await this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs, lifetime });
-      } catch (error) {
-        if (!(error instanceof LeaseNotFoundError)) throw error;
-        this.expiredKeyCount += 1;
-        window.appliedCount -= 1;
-      }
-    };
-    return await window.add({ recordNumber, key, bytes: key.length + value.length, send });
   }
 
   async #listExistingLeases(): Promise<ReadonlyMap<string, Index>> {

@@ -17,8 +17,6 @@ export interface LinePut {
 }
 
 export class PutWindow {
-  /** Number of successful puts. */
-  appliedCount = 0;
   /** The failed put with the lowest record number. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
   readonly #inFlight = new Map<string, Promise<void>>();
@@ -36,9 +34,7 @@ export class PutWindow {
     }
     if (this.failure !== null) return false;
     this.#inFlightBytes += put.bytes;
-    const sent = put.send().then(() => {
-      this.appliedCount += 1;
-    }, (error) => {
+    const sent = put.send().catch((error) => {
       const isFirst = this.failure === null || put.recordNumber < this.failure.number;
       if (isFirst) this.failure = { number: put.recordNumber, error };
     }).then(() => {

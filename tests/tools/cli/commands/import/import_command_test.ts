@@ -16,7 +16,7 @@ const ETCD = '{"header":{"cluster_id":8081478078360215188,"member_id":4434235373
   '{"key":"YmluYXJ5","create_revision":5,"mod_revision":5,"version":1,"value":"/wAB"},' +
   '{"key":"ZW1wdHk=","create_revision":3,"mod_revision":3,"version":1},' +
   '{"key":"bGVhc2Vk","create_revision":6,"mod_revision":6,"version":1,"value":"eA==",' +
-  '"lease":4063270087352081930}],"count":3}\n';
+  '"lease":0}],"count":3}\n';
 
 const CONSUL = `[
 \t{
@@ -134,8 +134,46 @@ describe("raft import of other systems' exports", () => {
   it("imports etcdctl get output and warns that leases are lost", async () => {
     const ran = await importText(ETCD);
     assert.equal(ran.output, "imported 3 keys\n");
-    assert.match(ran.errors, /^1 of the keys belonged to leases, whose TTL is not in the file/m);
     assert.deepEqual(await keysOf(ran), ["binary  base64:/wAB", "empty", "leased  x"]);
+  });
+
+  it("skips a key with a lease, because the export lacks its time to live", async () => {
+    const ran = await importText(ETCD.replace('"lease":0', '"lease":4063270087352081930'));
+    assert.equal(ran.exit, 4);
+    assert.match(ran.errors, /skipped leased:/);
+    assert.deepEqual(await keysOf(ran), ["binary  base64:/wAB", "empty"]);
+  });
+
+  it("fails for an etcd export that lacks keys, but accepts all pages of one", async () => {
+    const page = (count: number, more: boolean) =>
+      JSON.stringify({ kvs: [{ key: btoa(`k${count}`), value: "eA==" }], more, count });
+    const exits = [
+      [[page(2, true)], 4],
+      [[page(2, true), page(1, false)], 0],
+      [[page(3, true), page(1, false)], 4],
+      [[page(1, false), page(2, true)], 4],
+    ] as const;
+    for (const [pages, exit] of exits) assert.equal((await importText(pages.join(""))).exit, exit);
+  });
+
+  it("keeps and lists the keys that have another value, unless it has --overwrite", async () => {
+    const cluster = new FakeCluster();
+    await runLine("put changed new", { cluster });
+    await runLine("put equal old", { cluster });
+    const importOld = (...flags: string[]) => {
+      const host = new FakeHost();
+      host.standardInput.bytes = new TextEncoder().encode(
+        '{"changed": "old", "deleted": "old", "equal": "old"}',
+      );
+      return runLine(["import", ...flags], { cluster, host });
+    };
+    const kept = await importOld("--quiet");
+    assert.equal(kept.exit, 4);
+    assert.deepEqual(kept.errors.match(/skipped \w+:/g), ["skipped changed:"]);
+    assert.deepEqual(await keysOf(kept), ["changed  new", "deleted  old", "equal    old"]);
+    assert.equal((await importOld("--overwrite")).exit, 0);
+    assert.equal((await importOld()).exit, 0);
+    assert.deepEqual(await keysOf(kept), ["changed  old", "deleted  old", "equal    old"]);
   });
 
   it("imports consul kv export output and warns that flags are lost", async () => {

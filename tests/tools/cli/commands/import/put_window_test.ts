@@ -50,7 +50,6 @@ describe("PutWindow", () => {
     await puts.end(7);
     assert.equal(await next, true);
     assert.equal(puts.sent.at(-1), 1_000);
-    assert.equal(puts.window.appliedCount, 1);
   });
 
   it("limits the bytes in flight, but sends an oversized put on its own", async () => {
@@ -92,7 +91,6 @@ describe("PutWindow", () => {
     assert.deepEqual(puts.sent, [1, 2, 3]);
     const { number, error } = puts.window.failure ?? assert.fail("nothing has failed");
     assert.deepEqual([number, (error as Error).message], [1, "line 1"]);
-    assert.equal(puts.window.appliedCount, 0);
   });
 
   it("stops waiting for capacity if a put fails", async () => {
