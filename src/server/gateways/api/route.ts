@@ -16,7 +16,7 @@ import type {
 } from "../../../core/wire/messages/client_messages.ts";
 import type { BodyPart } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
-import { RESENDING_DENO_FIX } from "../http/http1/resending_clients.ts";
+import { RESENDING_DENO_FIX } from "../http/resending_clients.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { jsonParts } from "./lazy_json.ts";
 import { invalidRequest, type ProblemCode } from "./problems.ts";

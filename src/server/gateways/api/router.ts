@@ -8,7 +8,7 @@ import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import type { ClusterId } from "../../../base/types.ts";
 import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
-import { RESENDING_DENO_FIX, resendRefusal } from "../http/http1/resending_clients.ts";
+import { RESENDING_DENO_FIX, resendRefusal } from "../http/resending_clients.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { browserRequestProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";

@@ -33,11 +33,13 @@ import { EtcdGateway } from "./etcd_gateway.ts";
 /** The ALPN protocols, in order of preference. */
 const PROTOCOLS = ["h2", "http/1.1"];
 /**
- * The ALPN order while the port serves only health and metrics pages, and drops HTTP/2 connections.
- * HTTP/1.1 comes first, because metrics scrapers would otherwise choose HTTP/2. HTTP/2 is still
- * offered, because gRPC clients would otherwise get a TLS error that suggests a wrong port.
+ * The ALPN order for clients that should use HTTP/1.1. HTTP/2 is still offered, because gRPC clients
+ * would otherwise get a TLS error that suggests a wrong port.
  */
-const PROTOCOLS_OF_PAGES = ["http/1.1", "h2"];
+const PROTOCOLS_HTTP1_FIRST = ["http/1.1", "h2"];
+
+/** The port forgets the hosts of resending clients if there are more than this. */
+const RESENDING_HOSTS_MAX = 4_096;
 
 /** How often to check whether the node can still store log entries. */
 const CHECK_MS = 1_000;
@@ -48,6 +50,8 @@ export class EtcdPort implements Gateway {
   readonly #connections = new Map<EtcdConnection, ByteStream>();
   /** The connections that were accepted before the node had started. */
   readonly #startupConnections = new Set<HttpConnection>();
+  /** The hosts from which a client that resends requests has used HTTP/2. */
+  readonly #resendingHosts = new Set<string>();
   #listener: NamedListener<Listener> | null = null;
   #nodeAddresses: NodeAddresses | null = null;
   /** Null until the node has started. */
@@ -65,7 +69,7 @@ export class EtcdPort implements Gateway {
   static async open(port: Port, options: EtcdOptions): Promise<EtcdPort> {
     const opened = new EtcdPort(port, options);
     opened.#listener = await port.openListener(options, {
-      protocols: () => opened.#cannotStoreEntries ? PROTOCOLS_OF_PAGES : PROTOCOLS,
+      protocols: (remoteAddress) => opened.#protocolsFor(hostOf(remoteAddress)),
       hearsRefused: true,
       onConnection: (stream) => opened.#accept(stream),
     });
@@ -120,6 +124,16 @@ export class EtcdPort implements Gateway {
     }
     for (const connection of this.#connections.keys()) connection.stop();
     for (const connection of this.#startupConnections) connection.cut();
+  }
+
+  /**
+   * While the port serves only pages, it drops HTTP/2 connections, also those of metrics scrapers.
+   * A resending client needs a connection for each request, which it opens only with HTTP/1.1. Its
+   * concurrent requests would otherwise fail.
+   */
+  #protocolsFor(host: string): readonly string[] {
+    const prefersHttp1 = this.#cannotStoreEntries || this.#resendingHosts.has(host);
+    return prefersHttp1 ? PROTOCOLS_HTTP1_FIRST : PROTOCOLS;
   }
 
   #knownHosts(): string[] {
@@ -193,6 +207,10 @@ export class EtcdPort implements Gateway {
       // On a network address, clients and scrapers use names that the node cannot know.
       knownHosts: isLoopbackHost(this.#options.host) ? () => this.#knownHosts() : null,
       acceptsCalls: () => !this.#cannotStoreEntries,
+      onResendingClient: () => {
+        if (this.#resendingHosts.size >= RESENDING_HOSTS_MAX) this.#resendingHosts.clear();
+        this.#resendingHosts.add(hostOf(stream.remoteAddress));
+      },
       // The connection counts towards the limits until its socket is closed, because it uses a file
       // descriptor until then.
       onSocketClosed: () => {

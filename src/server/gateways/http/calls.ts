@@ -139,6 +139,8 @@ export interface HttpOptions {
    */
   readonly closed: (fault: string | null) => void;
   readonly received?: () => void;
+  /** Called if an HTTP/2 connection serves only one request, because its client resends requests. */
+  readonly onResendingClient?: () => void;
   /** Returns true if all connections together have reached their memory limit. Default: false. */
   readonly isMemoryFull?: () => boolean;
   /** Admits large request bodies. Default: all are admitted at once. */

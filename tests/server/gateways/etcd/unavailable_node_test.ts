@@ -118,7 +118,7 @@ describe("a node whose disk is full", () => {
     const protocols = async (isFull: boolean): Promise<readonly string[] | undefined> => {
       writer.isFull = isFull;
       await clock.pass(1_000);
-      return listening?.protocols?.();
+      return listening?.protocols?.("b:1");
     };
     assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
     // gRPC clients support only HTTP/2, so the port must still offer it.

@@ -244,6 +244,30 @@ describe("Http2Connection", () => {
     assert.equal(peer.closeError, null);
   });
 
+  it("serves only one request of a client that resends requests, and still ends it at a stop", async () => {
+    const request = (userAgent: string) =>
+      Object.entries({
+        ":method": "POST",
+        ":scheme": "http",
+        ":path": "/a",
+        "user-agent": userAgent,
+      });
+    for (const [userAgent, served] of [["Deno/2.9.9", 1], ["curl/8.0.0", 2]] as const) {
+      const peer = Http2Peer.opened();
+      for (const id of [1, 3]) peer.request(id, request(userAgent), { isEnd: true });
+      assert.equal(peer.exchanges.length, served);
+      assert.deepEqual(await peer.read(), served === 1 ? ["goAway 1 code 0"] : []);
+      for (const exchange of peer.exchanges) exchange.respond(200, "text/plain", "");
+      assert.equal(peer.stream.isClosed, served === 1);
+    }
+    const watching = Http2Peer.opened();
+    watching.request(1, request("Deno/2.9.9"), { isEnd: true });
+    watching.exchanges[0]!.isLongLived = true;
+    void watching.connection.drain("stopped");
+    await watching.clock.pass(STOP_GRACE_MS);
+    assert.equal(watching.stream.isClosed, true);
+  });
+
   it("stops immediately if no unary call is pending", async () => {
     const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/watch"));

@@ -17,7 +17,7 @@ import {
   type Tally,
   TEXT_TYPE,
 } from "../../http/calls.ts";
-import { RESENDING_DENO_FIX, resendRefusal } from "../../http/http1/resending_clients.ts";
+import { RESENDING_DENO_FIX, resendRefusal } from "../../http/resending_clients.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
   CallContext,

@@ -12,7 +12,7 @@
  */
 import { FRAME_BYTES_MAX, HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
 import { splitTarget } from "../exchange.ts";
-import { resendsPosts } from "./resending_clients.ts";
+import { resendsPosts } from "../resending_clients.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;

@@ -33,6 +33,7 @@ import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts"
 import type { HttpClient, HttpOptions, HttpProtocol } from "../calls.ts";
 import { HALF_CLOSED } from "../exchange.ts";
 import { GRPC_STATUS } from "../grpc_status.ts";
+import { resendsPosts } from "../resending_clients.ts";
 import { ExchangeStream } from "./exchange_stream.ts";
 import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
 import { GrpcStream } from "./grpc_stream.ts";
@@ -101,6 +102,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #idleFrameCount = 0;
   #idleLimitExceededAtMs: number;
   #isStopping = false;
+  /** True after a request of a client that would resend a later request on this connection. */
+  #isSingleUse = false;
   /**
    * Set while the connection is being drained. The timer limits the wait for the PING
    * acknowledgement.
@@ -200,7 +203,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (this.#isClosed || this.#isStopping || this.#draining !== null) return;
     const timer = this.#options.clock.setTimer(() => this.#finishDrain(), STOP_GRACE_MS);
     this.#draining = { reason, timer };
-    this.#sendGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
+    // A second GOAWAY must not raise the stream id.
+    if (!this.#isSingleUse) this.#sendGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
     const at = this.sender.appendFrame(FrameType.ping, 0, 0, LAST_PING.length);
     this.sender.bytes.set(LAST_PING, at);
   }
@@ -234,7 +238,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (!stream.hasRequestEnded) this.sender.resetStream(stream.id, ErrorCode.noError);
     this.#idleFrameCount = Math.max(0, this.#idleFrameCount - IDLE_FRAMES_PER_CALL);
     this.#removeStream(stream);
-    if (this.#isStopping) this.#closeIfDone();
+    if (this.#ignoresNewStreams) this.#closeIfDone();
   }
 
   onReadTimeout(stream: Http2Stream): void {
@@ -246,6 +250,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // After INTERNAL_ERROR, a watch client that resumes reading restarts its watch.
     this.sender.resetStream(stream.id, ErrorCode.internal);
     this.#cancel(stream);
+  }
+
+  get #ignoresNewStreams(): boolean {
+    return this.#isStopping || this.#isSingleUse;
   }
 
   #sendSettings(): void {
@@ -289,7 +297,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       throw protocolError("The first frame is not a SETTINGS frame");
     }
     const mayBegin = type === FrameType.headers || type === FrameType.priority;
-    const isIdle = streamId > this.#lastStreamId && !this.#isStopping;
+    const isIdle = streamId > this.#lastStreamId && !this.#ignoresNewStreams;
     if (isIdle && !mayBegin && type < FrameType.continuation) {
       throw protocolError(`Stream ${streamId} is not open yet`);
     }
@@ -405,7 +413,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       throw protocolError(`A client must not open the even-numbered stream ${id}`);
     }
     // Ignore new streams after GOAWAY. The client retries them on another connection.
-    if (this.#isStopping) return;
+    if (this.#ignoresNewStreams) return;
     this.#lastStreamId = id;
     if (headers.isTruncated) return this.#refuseHeaders(id, isEnd, headers);
     if (head === null) return this.#resetStream(id, ErrorCode.protocol);
@@ -417,9 +425,17 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     stream.hasRequestEnded = isEnd;
     this.#streams.add(stream);
     this.#flow.countBuffered(stream, headers.bytes);
+    if (!head.isGrpc && resendsPosts(stream.header("user-agent") ?? "")) this.#preventReuse();
     if (stream instanceof GrpcStream) this.#options.handler.grpc(stream);
     else this.#options.handler.http(stream);
     if (isEnd) this.#requestEnded(stream);
+  }
+
+  /** Completes the open streams, but ignores later ones, also those that are already in flight. */
+  #preventReuse(): void {
+    this.#isSingleUse = true;
+    this.#sendGoAway(ErrorCode.noError, "");
+    this.#options.onResendingClient?.();
   }
 
   #requestEnded(stream: Http2Stream): void {
@@ -525,7 +541,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     stream.isResponseFinished = true;
     this.#removeStream(stream);
     if (isAwaited) stream.cancelled();
-    if (this.#isStopping) this.#closeIfDone();
+    if (this.#ignoresNewStreams) this.#closeIfDone();
   }
 
   #removeStream(stream: Http2Stream): void {

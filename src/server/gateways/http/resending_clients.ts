@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { HttpExchange } from "../calls.ts";
+import type { HttpExchange } from "./calls.ts";
 
 const RUNTIME = /^(Bun|Deno)\/(\d+)\.(\d+)\.(\d+)/;
 
