@@ -182,6 +182,11 @@ struct Hello {
   machineKind @27 :UInt16;
   # The kind of the dialer's state machine (see Identity in storage.capnp). 0 from witnesses, and
   # from clients other than joining nodes.
+
+  revocationDigest @28 :Text;
+  # From a member that forwards the requests of a client with a credential: the digest of the
+  # cluster's revocation list in that member's log. The receiver rejects the requests while its own
+  # list differs. Otherwise empty, and from releases before 0.13.0.
 }
 
 struct NodeProcess {

@@ -38,6 +38,7 @@ describe("the catalogue of source mutations", () => {
         files: none,
         replay: none,
         hashEntries: none,
+        revocations: none,
         deployments: none,
         hastyDeployments: none,
         sql: none,

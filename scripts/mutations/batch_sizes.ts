@@ -15,6 +15,7 @@ export const BATCH_SIZES: Readonly<Record<Simulator, number>> = {
   files: 1,
   replay: 3,
   hashEntries: 3,
+  revocations: 4,
   deployments: 5,
   hastyDeployments: 1,
   sql: 10,

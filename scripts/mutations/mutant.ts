@@ -71,6 +71,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     files: () => [],
     replay: () => [],
     hashEntries: () => [],
+    revocations: () => [],
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],

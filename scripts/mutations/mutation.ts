@@ -17,6 +17,7 @@ export type Simulator =
   | "files"
   | "replay"
   | "hashEntries"
+  | "revocations"
   | "deployments"
   | "hastyDeployments"
   | "disasters"

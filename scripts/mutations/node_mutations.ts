@@ -226,4 +226,28 @@ export const nodeMutations: readonly Mutation[] = [
   ...time,
   ...states,
   ...transactions,
+  {
+    name: "outdated_revocations_forwarded",
+    fault: "The leader accepts the requests that a member without the latest revocation forwards.",
+    file: "src/server/node/clients/client_service_connection.ts",
+    find: "return isCurrent ? null : new NoQuorumError(OUTDATED_LIST);",
+    replace: "return null;",
+    simulator: "revocations",
+  },
+  {
+    name: "revoked_requests_stay_pending",
+    fault: "A member that has caught up completes the pending requests of a revoked client.",
+    file: "src/core/transport/credentials.ts",
+    find: "this.connections.cut((peer) => this.#isRevoked(peer));",
+    replace: "",
+    simulator: "revocations",
+  },
+  {
+    name: "forwarding_keeps_old_revocations",
+    fault: "A member that has caught up still forwards with the digest of its earlier list.",
+    file: "src/server/node/clients/forwarder.ts",
+    find: "isSameLeader && link.revocationDigest === this.#revocationDigest",
+    replace: "isSameLeader",
+    simulator: "revocations",
+  },
 ];

@@ -4,7 +4,7 @@
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts files|replay|deployments|hastyDeployments|disasters|health|sql FIRST COUNT
- *     bun run_seeds.ts billing|priorities|hashEntries FIRST COUNT
+ *     bun run_seeds.ts billing|priorities|hashEntries|revocations FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -57,6 +57,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
   replay: async () => (await import("../../tests/stores/typed/replay_run.ts")).runReplay,
   hashEntries: async () =>
     (await import("../../tests/stores/typed/hash_entry_run.ts")).runHashEntries,
+  revocations: async () =>
+    (await import("../../tests/server/node/clients/revocation_run.ts")).runRevocation,
   deployments: () => deployments(false),
   hastyDeployments: () => deployments(true),
   disasters: async () => {

@@ -138,6 +138,7 @@ export function handshakesIn(format: number): object[] {
     caller: { name: "ada", role: "operator" },
     dialedAddress: "node-2:7238",
     isAdministrative: true,
+    revocationDigest: "0123456789ab",
     recoveries: RECOVERIES,
   };
   const reply = {

@@ -50,6 +50,11 @@ export const SEARCHES: readonly Search[] = [
   { name: "typed_replay", file: `${TYPED}/replay_simulation_test.ts`, shards: 2 },
   { name: "typed_pairs", file: "tests/core/driver/checks/hash_entries_test.ts", shards: 1 },
   { name: "typed_hashes", file: `${TYPED}/hash_entry_simulation_test.ts`, shards: 4 },
+  {
+    name: "revocations",
+    file: "tests/server/node/clients/revocation_simulation_test.ts",
+    shards: 2,
+  },
   { name: "decoders", file: "tests/fuzz/fuzz_test.ts", shards: 1 },
 ];
 

@@ -33,6 +33,8 @@ export const NOTE_CODES = [
   "keys_full",
   /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",
+  /** The certificate or token of a client that uses this node expires soon. */
+  "client_expiring",
   /** The node has credentials, but also accepts nodes and clients that have none. */
   "tls_optional",
   /** The node requires credentials, but still has the option that lets it start without them. */
@@ -128,6 +130,7 @@ export type NoteCode = typeof NOTE_CODES[number];
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "check_missing",
+  "client_expiring",
   "field_missing",
   "insecure_left_over",
   "leader_preferred",

@@ -142,6 +142,9 @@ export const REPLAY_SEEDS: Runs = { whole: 150, round: 10, slice: 2 };
 /** Clusters under load whose nodes run edited and nondeterministic handlers. */
 export const HASH_ENTRY_SEEDS: Runs = { whole: 400, round: 10, slice: 1 };
 
+/** Revocations beside a member that lags. */
+export const REVOCATION_SEEDS: Runs = { whole: 400, round: 20, slice: 3 };
+
 /** Deployments of edited code on two servers and a witness. */
 export const PAIR_SEEDS: Runs = { whole: 30, round: 3, slice: 1 };
 

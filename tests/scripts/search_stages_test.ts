@@ -23,6 +23,7 @@ const RUNS: Record<Simulator, counts.Runs> = {
   files: counts.FILE_TRIAL_SEEDS,
   replay: counts.REPLAY_SEEDS,
   hashEntries: counts.HASH_ENTRY_SEEDS,
+  revocations: counts.REVOCATION_SEEDS,
   deployments: counts.DEPLOYMENT_SEEDS,
   hastyDeployments: counts.HASTY_SEEDS,
   sql: counts.SQL_SEEDS,

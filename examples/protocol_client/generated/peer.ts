@@ -356,7 +356,7 @@ export class PeerMessage extends __S {
     which(): PeerMessage_Which { return __S.getUint16(4, this) as PeerMessage_Which; }
 }
 export class Hello extends __S {
-    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 11) };
+    static override readonly _capnp = { displayName: "Hello", id: "f410c673ad597da2", size: new __O(56, 12) };
     static _Recoveries: capnp.ListCtor<Recovery>;
     getMagicFirst(): number { return __S.getUint32(0, this); }
     setMagicFirst(value: number): void { __S.setUint32(0, value, this); }
@@ -438,6 +438,8 @@ export class Hello extends __S {
     setRecoveries(value: capnp.List<Recovery>): void { __S.copyFrom(value, __S.getPointer(10, this)); }
     getMachineKind(): number { return __S.getUint16(50, this); }
     setMachineKind(value: number): void { __S.setUint16(50, value, this); }
+    getRevocationDigest(): string { return __S.getText(11, this); }
+    setRevocationDigest(value: string): void { __S.setText(11, value, this); }
     override toString(): string { return "Hello_" + super.toString(); }
 }
 export class NodeProcess extends __S {

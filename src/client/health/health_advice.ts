@@ -8,6 +8,7 @@ import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
+import type { ReasonCode } from "../../base/reason_codes.ts";
 import { shellQuote } from "../../base/shell_quote.ts";
 import { action, asAlternatives } from "./finding.ts";
 
@@ -22,6 +23,20 @@ export const SHARE_REVOCATIONS: HealthAction = action(
   "check_node",
   "copy revoked.txt to every node",
 );
+
+/** The advice for a node that runs, but has credentials of another CA than this client. */
+export const MATCH_CREDENTIALS: Readonly<Partial<Record<ReasonCode, HealthAction>>> = {
+  "wrong_secret": action(
+    "check_node",
+    "give every node and this client the same cluster secret, and compare the ids of their secrets",
+    "raft tls check",
+  ),
+  "untrusted_authority": action(
+    "check_node",
+    "give every node and this client a certificate from the cluster's CA, and compare their CAs",
+    "raft tls check DIR",
+  ),
+};
 
 export const LOAD_SAME_EXTENSIONS: HealthAction = action(
   "check_node",

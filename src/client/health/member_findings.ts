@@ -8,11 +8,12 @@ import { formatNodeIds } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { memberLag, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
-import { isEmptyNode } from "../pending/probe_failure.ts";
+import { isEmptyNode, type ProbeFailure } from "../pending/probe_failure.ts";
 import { action, asAlternatives, finding } from "./finding.ts";
 import {
   actionsFor,
   COPY_SETTINGS,
+  MATCH_CREDENTIALS,
   rejoinAction,
   removeAction,
   replaceAction,
@@ -170,6 +171,10 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
   });
 }
 
+function credentialAction(failure: ProbeFailure | null): HealthAction | undefined {
+  return failure?.reasonCode && MATCH_CREDENTIALS[failure.reasonCode];
+}
+
 function unreachableFinding(member: MemberState, state: AssessedState): HealthFinding {
   const { id, failure, presence } = member;
   const isDown = presence === "down";
@@ -177,6 +182,10 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
   const isEmpty = isEmptyNode(failure);
   const what = isEmpty ? "responds, but has no data" : "is unreachable";
   const message = `${formatMemberLabel(member, state)} ${what}${detail}`;
+  const code = isDown ? "member_down" : "member_unreachable";
+  // The node runs and has its data, so it needs no replacement.
+  const repair = credentialAction(failure);
+  if (repair !== undefined) return finding(code, message, { nodes: [id], actions: [repair] });
   const first = isEmpty
     ? action(
       "start_node",
@@ -189,7 +198,7 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
   const isOccupied = failure?.code === "address_reused";
   const steps = [...isOccupied ? [] : [first], ...replacementActions(member, state)];
   const choices = asAlternatives(steps.filter((step) => step !== COPY_SETTINGS));
-  return finding(isDown ? "member_down" : "member_unreachable", message, {
+  return finding(code, message, {
     nodes: [id],
     actions: steps.includes(COPY_SETTINGS) ? [...choices, COPY_SETTINGS] : choices,
   });
@@ -251,7 +260,7 @@ function clientAccessFindings({ members, probes }: ClusterState): HealthFinding[
   const findings = probes.flatMap(({ address, failure }) =>
     failure?.code === "denied"
       ? finding("client_denied", `Cannot get the status of ${address}: ${failure.detail}`, {
-        actions: [CHECK_ACCESS],
+        actions: [credentialAction(failure) ?? CHECK_ACCESS],
       })
       : failure?.code === "uninitialized"
       ? finding("uninitialized_node", `the node at ${address} has no id yet: ${failure.detail}`)

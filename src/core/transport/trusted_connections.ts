@@ -72,6 +72,17 @@ export class TrustedConnections {
     }
   }
 
+  /** Ends the grace period of the matching connections. */
+  cut(matches: (peer: PeerCertificate) => boolean): void {
+    for (const stream of this.#graceTimers.keys()) {
+      if (matches(stream.certificate!)) stream.destroy();
+    }
+  }
+
+  *certificates(): Generator<PeerCertificate, void> {
+    for (const { certificate } of this.#openStreams) if (certificate) yield certificate;
+  }
+
   #trustCheckingHandler(stream: ByteStream, handler: ByteStreamHandler): ByteStreamHandler {
     let isChecked = false;
     return {

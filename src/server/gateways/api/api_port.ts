@@ -36,6 +36,7 @@ export class ApiPort implements Gateway {
   #transactions: OpenTransactions | null = null;
   /** Null until the node has started. */
   #servedApi: SharedApiState | null = null;
+  #unsubscribe: (() => void) | undefined;
 
   private constructor(port: Port, options: ApiOptions) {
     this.#port = port;
@@ -89,6 +90,8 @@ export class ApiPort implements Gateway {
         ...[host.ownAddress(), ...this.#nodeAddresses?.all() ?? []].map(hostOf),
       ],
     };
+    const { tokens } = this.#servedApi;
+    this.#unsubscribe = host.port.certificate?.subscribe(() => tokens?.rejectRevoked());
     for (const connection of this.#connections) connection.serve(this.#servedApi);
   }
 
@@ -111,6 +114,7 @@ export class ApiPort implements Gateway {
     void this.#listener?.close();
     this.#servedApi?.forwarders.close();
     this.#servedApi?.tokens?.close();
+    this.#unsubscribe?.();
     for (const connection of this.#connections) connection.stop();
   }
 
@@ -118,9 +122,11 @@ export class ApiPort implements Gateway {
     return this.#options.tokens ?? this.#port.certificate?.isFromSecret ?? false;
   }
 
-  #tokenVerifier({ clock, logger, directory }: ServingNode): TokenVerifier {
+  #tokenVerifier({ clock, logger, directory, admission }: ServingNode): TokenVerifier {
     const { certificate } = this.#port;
     return new TokenVerifier({
+      onAccepted: (claims) =>
+        admission.expiring.record({ ...claims, kind: "token", ids: [claims.id] }),
       clock,
       logger,
       clusterName: () => {

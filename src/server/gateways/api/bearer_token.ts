@@ -29,6 +29,7 @@ const claimsSchema = z.object({
   sub: z.string().check(z.minLength(1)),
   aud: z.string(),
   exp: z.number().check(z.minimum(0), z.maximum(8.64e12)),
+  iat: z.optional(z.number()),
   role: z.optional(z.enum(["reader", "writer", "operator"])),
 });
 
@@ -36,6 +37,8 @@ export interface TokenClaims extends Caller {
   /** 32 hexadecimal digits. The id is not secret, and is enough to revoke the token. */
   readonly id: string;
   readonly cluster: string;
+  /** When the token was issued. Absent in the tokens of releases before 0.13.0. */
+  readonly startsAtMs?: number;
   readonly expiresAtMs: number;
 }
 
@@ -44,11 +47,12 @@ export interface TokenClaims extends Caller {
  * in PKCS #8 PEM format, is not on the curve P-256.
  */
 export async function signToken(claims: TokenClaims, privateKey: string): Promise<string | null> {
-  const { id: jti, name: sub, cluster: aud, role, expiresAtMs } = claims;
+  const { id: jti, name: sub, cluster: aud, role, startsAtMs, expiresAtMs } = claims;
   const key = await importPKCS8(privateKey, ALGORITHM).catch(() => null);
   if (key === null) return null;
   const exp = Math.floor(expiresAtMs / 1000);
-  return await new SignJWT({ jti, sub, aud, exp, ...(role !== null && { role }) })
+  const issued = startsAtMs !== undefined && { iat: Math.floor(startsAtMs / 1000) };
+  return await new SignJWT({ jti, sub, aud, exp, ...issued, ...(role !== null && { role }) })
     .setProtectedHeader({ alg: ALGORITHM, typ: TYPE })
     .sign(key);
 }
@@ -67,8 +71,9 @@ export async function readSignedToken(
   for (const certificate of authorities.match(CERTIFICATE) ?? []) {
     try {
       const { payload } = await jwtVerify(token, await importX509(certificate, ALGORITHM), options);
-      const { jti, sub, aud, exp, role = null } = claimsSchema.parse(payload);
-      return { id: jti, name: sub, role, cluster: aud, expiresAtMs: exp * 1000 };
+      const { jti, sub, aud, exp, iat, role = null } = claimsSchema.parse(payload);
+      const issued = iat !== undefined && { startsAtMs: iat * 1000 };
+      return { id: jti, name: sub, role, cluster: aud, ...issued, expiresAtMs: exp * 1000 };
     } catch {
       // This CA has another kind of key, or did not sign the token.
     }

@@ -15,6 +15,8 @@ const REVIEW_MS = 1_000;
 
 const CACHED_TOKENS_MAX = 4_096;
 
+type DatedClaims = Required<TokenClaims>;
+
 export interface TokenVerifierOptions {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -23,17 +25,19 @@ export interface TokenVerifierOptions {
   /** Returns the PEM text of the CAs that the node trusts now. */
   readonly authorities: () => string;
   readonly isRevoked: (id: string) => boolean;
+  readonly onAccepted?: (claims: DatedClaims) => void;
 }
 
 interface TokenRecheckedRequest {
   readonly token: string;
-  readonly onRejected: (problem: Problem) => void;
+  readonly id: string;
+  readonly onRejected: (problem: Problem, isRevoked: boolean) => void;
 }
 
 export class TokenVerifier {
   readonly #options: TokenVerifierOptions;
   /** Caches the signature check, which is valid for as long as the CAs stay the same. */
-  readonly #signatureCache = new Map<string, { claims: TokenClaims; authorities: string }>();
+  readonly #signatureCache = new Map<string, { claims: DatedClaims; authorities: string }>();
   readonly #runningRequests = new Set<TokenRecheckedRequest>();
   #recheckTimer: TimerHandle | null = null;
 
@@ -62,17 +66,28 @@ export class TokenVerifier {
       return unauthenticated(detail, clusterTokenFix(cluster));
     }
     if (isRevoked(claims.id)) return unauthenticated(`${what} has been revoked`, NEW_TOKEN_FIX);
-    if (claims.expiresAtMs > clock.wallMs()) return claims;
+    if (claims.expiresAtMs > clock.wallMs()) {
+      this.#options.onAccepted?.(claims);
+      return claims;
+    }
     const time = new Date(claims.expiresAtMs).toISOString();
     return unauthenticated(`${what} expired at ${time}`, NEW_TOKEN_FIX);
   }
 
-  /** Calls `onRejected` if the token becomes invalid. Returns a function that ends the checks. */
-  monitor(token: string, onRejected: TokenRecheckedRequest["onRejected"]): () => void {
-    const request = { token, onRejected };
+  /** Calls `onRejected` if the request's token becomes invalid. Returns a function that ends the checks. */
+  monitor(request: TokenRecheckedRequest): () => void {
     this.#runningRequests.add(request);
     this.#scheduleRecheck();
     return () => void this.#runningRequests.delete(request);
+  }
+
+  /** Call this after the revocation list has changed. */
+  rejectRevoked(): void {
+    for (const request of this.#runningRequests) {
+      if (!this.#options.isRevoked(request.id)) continue;
+      this.#runningRequests.delete(request);
+      request.onRejected(unauthenticated("The token has been revoked", NEW_TOKEN_FIX), true);
+    }
   }
 
   close(): void {
@@ -91,19 +106,20 @@ export class TokenVerifier {
     for (const request of [...this.#runningRequests]) {
       const result = await this.verify(request.token);
       if (result instanceof Error && this.#runningRequests.delete(request)) {
-        request.onRejected(result);
+        request.onRejected(result, false);
       }
     }
     this.#recheckTimer = null;
     if (this.#runningRequests.size > 0) this.#scheduleRecheck();
   }
 
-  async #readSignedClaims(token: string): Promise<TokenClaims | null> {
+  async #readSignedClaims(token: string): Promise<DatedClaims | null> {
     const authorities = this.#options.authorities();
     const cached = this.#signatureCache.get(token);
     if (cached?.authorities === authorities) return cached.claims;
-    const claims = await readSignedToken(token, authorities);
-    if (claims === null) return null;
+    const signed = await readSignedToken(token, authorities);
+    if (signed === null) return null;
+    const claims = { startsAtMs: this.#options.clock.wallMs(), ...signed };
     if (this.#signatureCache.size >= CACHED_TOKENS_MAX) this.#signatureCache.clear();
     if (!this.#signatureCache.has(token)) {
       // An operator who no longer has a token needs its id to revoke it.

@@ -21,8 +21,9 @@ import type { RevocationSync } from "./revocation_sync.ts";
 import type { Dependencies } from "../dependencies.ts";
 import { clusterCertificateFix } from "../revocation_advice.ts";
 import { isIssuedToNode, isNodeCertificate } from "./caller.ts";
+import { ExpiringClients } from "./expiring_clients.ts";
 
-interface Deps extends Dependencies<"port" | "driver"> {
+interface Deps extends Dependencies<"clock" | "port" | "driver"> {
   readonly init: Pick<Initialization, "notFormedError" | "isJoining">;
   readonly members: Pick<Members, "known">;
   readonly revocationSync: Pick<RevocationSync, "hasList">;
@@ -33,20 +34,29 @@ const NO_LIST = "This node is still joining its cluster, and does not have the r
 export class ClientAdmission {
   /** Resolves after the node has the revocation list. */
   readonly listArrival: Promise<void>;
+  readonly expiring: ExpiringClients;
   readonly #deps: Deps;
   #lastMembers: readonly Member[] = [];
   #onListArrived = (): void => {};
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    const { certificate } = deps.port;
+    this.expiring = new ExpiringClients({
+      clock: deps.clock,
+      openCertificates: () => certificate?.credentials.connections.certificates() ?? [],
+      isRevoked: (id) => certificate?.revokedIds.has(id) ?? false,
+    });
     this.listArrival = new Promise((resolve) => this.#onListArrived = resolve);
   }
 
   /** Returns null if the node serves the client. That holds for the rest of its connection. */
   errorFor(certificate: PeerCertificate | null | undefined): RaftError | null {
     if (!certificate) return null;
-    return this.otherClusterError(certificate) ?? this.missingListError() ??
+    const error = this.otherClusterError(certificate) ?? this.missingListError() ??
       this.#nonMemberError(certificate);
+    if (error === null) this.expiring.recordCertificate(certificate);
+    return error;
   }
 
   /** Unlike the other errors, this one also fails the handshake of the native protocol. */

@@ -75,6 +75,8 @@ export class ForwardedError extends RaftError {
 interface LeaderLink {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
+  /** The digest in the handshake. A change of the revocation list needs a new connection. */
+  readonly revocationDigest: string | undefined;
   refusedAtMs: number | null;
   pendingCount: number;
 }
@@ -93,6 +95,8 @@ interface ForwarderOptions {
   readonly limit?: OutboundLimit | undefined;
   /** The node that must run all requests. Default: the leader, or this node for a read. */
   readonly target?: LeaderLink["leader"];
+  /** True for the node's own requests, which no revocation can affect. Default: false. */
+  readonly isOwn?: boolean;
 }
 
 /** Handles requests locally if this node is the leader or knows no leader. */
@@ -197,7 +201,8 @@ export class Forwarder implements LeaderRequests {
     if (leader === null || leader.id === node.nodeId || leader.address === "") return null;
     const { id, address } = leader;
     const link = this.#leaderLink;
-    if (link !== null && link.leader.id === id && link.leader.address === address) {
+    const isSameLeader = link !== null && link.leader.id === id && link.leader.address === address;
+    if (isSameLeader && link.revocationDigest === this.#revocationDigest) {
       const { connection, refusedAtMs } = link;
       if (refusedAtMs !== null) {
         if (this.#options.runtime.clock.nowMs() - refusedAtMs < REFUSED_MS) return null;
@@ -208,9 +213,15 @@ export class Forwarder implements LeaderRequests {
     return this.#leaderLink = isAllowed ? this.#connect({ id, address }) : null;
   }
 
+  get #revocationDigest(): string | undefined {
+    const { node, isOwn } = this.#options;
+    return isOwn || this.#caller === null ? undefined : node.revocationDigest;
+  }
+
   #connect(leader: LeaderLink["leader"]): LeaderLink {
     const { clusterId, clusterName } = this.#options.node.status();
     const { clock } = this.#options.runtime;
+    const revocationDigest = this.#revocationDigest;
     const check = (): void => {
       if (!connection.isOverdue) return;
       if ((this.#options.node.leader?.id ?? leader.id) !== leader.id) connection.failOver();
@@ -223,7 +234,7 @@ export class Forwarder implements LeaderRequests {
       clusterName,
       targetNodeId: leader.id,
       forwarding: "done",
-      ...(this.#caller === null ? {} : { caller: this.#caller }),
+      ...(this.#caller === null ? {} : { caller: this.#caller, revocationDigest }),
       owner: {
         connectionOpened: () => {},
         connectionDelayed: () => {},
@@ -237,7 +248,13 @@ export class Forwarder implements LeaderRequests {
       },
     });
     this.#connections.add(connection);
-    const link: LeaderLink = { leader, connection, refusedAtMs: null, pendingCount: 0 };
+    const link: LeaderLink = {
+      leader,
+      connection,
+      revocationDigest,
+      refusedAtMs: null,
+      pendingCount: 0,
+    };
     return link;
   }
 

@@ -3,6 +3,10 @@
  * enforces both. It asks the leader to add the ids in its file to the cluster's list, and to remove
  * those that were deleted from the file. One node's file therefore suffices for the whole cluster.
  *
+ * A member that lags can still admit a revoked client. It therefore sends the digest of its list
+ * with the requests that it forwards, and the leader rejects them if its own list differs. After the
+ * member has caught up, it drops the pending requests of that client.
+ *
  * @module
  */
 import { counted } from "../../../base/counted.ts";
@@ -10,6 +14,7 @@ import { errorMessage, RaftError } from "../../../base/errors.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { REVOCATION_FORMAT, type RevocationChange } from "../../../base/types.ts";
 import type { RaftStatus, Requests } from "../../../core/driver/requests/requests.ts";
+import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
 import { errorCodeOf } from "./error_code.ts";
 import { ForwardedError, Forwarder } from "./forwarder.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -23,13 +28,15 @@ const PROTECTED_IDS = "a member, or all holders of the secret, use that key";
 const LIST_FULL = "the cluster's list has no space for them";
 
 type Deps =
-  & Dependencies<"runtime" | "timing" | "timers" | "signal" | "directory" | "port">
+  & Dependencies<"runtime" | "timing" | "timers" | "signal" | "directory" | "port" | "driver">
   & {
     readonly members: Pick<Members, "all" | "membership" | "isJoinPending">;
     readonly requests: Requests;
   };
 
 export class RevocationSync {
+  /** The digest of the cluster's list in this node's log. Undefined without TLS. */
+  digest: string | undefined;
   readonly #deps: Deps;
   /** True while a request, or the short delay before its retry, is in progress. */
   #isSending = false;
@@ -38,6 +45,8 @@ export class RevocationSync {
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    // A node that is still bootstrapping admits clients, and counts as having an empty list.
+    if (deps.port.certificate !== null) this.digest = revocationDigest(new Set());
     const unsubscribe = deps.port.certificate?.subscribe(() => this.#sendOwnChanges());
     deps.signal.addEventListener("abort", () => unsubscribe?.());
   }
@@ -74,6 +83,9 @@ export class RevocationSync {
     const others = entries.filter(({ source }) => source !== identity.instanceId);
     const ids = [...new Set(others.map(({ id }) => id))];
     certificate.credentials.setClusterRevocations(identity.clusterName, ids);
+    // The leader has admitted its clients before the revocation, and may be responding to it.
+    if (!this.#deps.driver()?.consensus.isLeader) certificate.credentials.cutRevokedConnections();
+    this.digest = revocationDigest(new Set(latest.configuration.revocations?.map(({ id }) => id)));
     this.#sendOwnChanges();
   }
 
@@ -123,7 +135,7 @@ export class RevocationSync {
   async #refusalOf(revocationChange: RevocationChange): Promise<string | null> {
     const { runtime, requests: node, signal, directory: { identity } } = this.#deps;
     const caller = { name: `node-${identity.nodeId}`, role: "operator" } as const;
-    const forwarder = new Forwarder({ runtime, node }, caller);
+    const forwarder = new Forwarder({ runtime, node, isOwn: true }, caller);
     const close = (): void => forwarder.close();
     signal.addEventListener("abort", close);
     try {

@@ -38,7 +38,8 @@ export async function issueToken(
   }
   const id = randomHexId(random);
   const expiresAtMs = Math.min(Math.ceil((nowMs + validMs) / 1000) * 1000, certificate.expiresAtMs);
-  const token = await signToken({ id, name, role, cluster, expiresAtMs }, pemOfKey(key.pkcs8));
+  const claims = { id, name, role, cluster, startsAtMs: nowMs, expiresAtMs };
+  const token = await signToken(claims, pemOfKey(key.pkcs8));
   if (token === null) {
     throw new CommandFailure(`Cannot sign a token with "${ca}/ca.key"`, {
       exit: ExitCode.badData,

@@ -21,6 +21,7 @@ import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { alignColumns } from "../../format/draw_table.ts";
 import { clusterSelection } from "../../line/cluster_selection.ts";
+import { foreignReason } from "./foreign_credential.ts";
 import {
   addToFiles,
   type ChangedFiles,
@@ -77,6 +78,17 @@ export async function revoke(
   if (down.length > 0) {
     const who = `${formatNodeIds(down)} ${isOrAre(down.length)} unreachable`;
     warnings.push(`${who}: a node enforces the revocation after it has caught up`);
+  }
+  // The revocation is recorded in any case, because a file can lack its intermediate certificates.
+  const reason = await foreignReason(context, credential);
+  if (reason !== null) {
+    warnings.forEach(context.warn);
+    throw new CommandFailure(`The ${what} does not seem to belong to this cluster`, {
+      exit: ExitCode.condition,
+      applied: "yes",
+      why: [reason, `this cluster has recorded the revocation of ${id} nevertheless`],
+      fix: ["check the endpoints and the credentials, and revoke it on the cluster that issued it"],
+    });
   }
   const isNew = !before.some((entry) => entry.id === id);
   return {

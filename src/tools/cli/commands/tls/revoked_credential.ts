@@ -13,7 +13,7 @@ import { readPem } from "../../../../core/transport/pem_file.ts";
 import { parseCredentialId } from "../../../../core/transport/revocation_list.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { readStandardInput } from "../../terminal.ts";
+import { readStandardInput, readUpTo } from "../../terminal.ts";
 import { type Certificate, parseCertificates } from "../../../../core/x509/certificate.ts";
 
 export interface RevokedCredential {
@@ -24,6 +24,8 @@ export interface RevokedCredential {
   readonly name: string | null;
   /** The certificate, followed by its intermediate certificates. Empty if there is none. */
   readonly chain: readonly Certificate[];
+  /** The whole token, if the argument had one. */
+  readonly token?: string;
 }
 
 /** A JSON Web Token. The group is its payload. */
@@ -53,7 +55,7 @@ export async function findCredential(
   const folders = what === "" ? [] : [what, `${ca}/${what}`];
   const paths = folders.flatMap((folder) => CERTIFICATE_FILES.map((name) => `${folder}/${name}`));
   for (const path of [what, ...paths]) {
-    const content = await host.files.read(path).catch((error) => {
+    const content = await readUpTo(host.files.chunks(path), TLS_FILE_BYTES_MAX).catch((error) => {
       const absent = ["ENOENT", "EISDIR", "ENOTDIR", "ENAMETOOLONG"];
       if (error instanceof FileError && absent.includes(error.code)) return null;
       throw error;
@@ -68,6 +70,12 @@ export async function findCredential(
 }
 
 function credentialFromFile(content: Uint8Array, source: string): RevokedCredential {
+  if (content.length > TLS_FILE_BYTES_MAX) {
+    throw new CommandFailure(`Cannot revoke ${source}: it is too large for a credential`, {
+      exit: ExitCode.badData,
+      fix: FORMS_FIX,
+    });
+  }
   const pem = () => readPem(content, { path: source, wanted: "certificate" });
   const chain = orElse(() => parseCertificates(pem()), []);
   const [leaf, ...others] = chain.filter(({ isAuthority }) => !isAuthority);
@@ -104,7 +112,8 @@ function credentialFromText(text: string): RevokedCredential | null {
     : orElse(() => JSON.parse(new TextDecoder().decode(bytes)), null);
   const { jti, sub }: Record<string, unknown> = claims ?? {};
   if (typeof jti === "string" && parseCredentialId(jti) === jti) {
-    return { id: jti, kind: "token", name: typeof sub === "string" ? sub : null, chain: [] };
+    const name = typeof sub === "string" ? sub : null;
+    return { id: jti, kind: "token", name, chain: [], token: text.match(TOKEN)![0] };
   }
   throw new CommandFailure("Cannot revoke the token: it is damaged, or has no token id", {
     exit: ExitCode.badData,
