@@ -55,6 +55,7 @@ export const SEARCHES: readonly Search[] = [
     file: "tests/server/node/clients/revocation_simulation_test.ts",
     shards: 2,
   },
+  { name: "slow_syncs", file: "tests/core/driver/slow_sync_test.ts", shards: 1 },
   { name: "decoders", file: "tests/fuzz/fuzz_test.ts", shards: 1 },
 ];
 

@@ -43,8 +43,8 @@ const BURST_BYTES_MAX = 300_000_000;
 
 const UPLOADS = /write|grow|values/i;
 
-/** A renewal may take up to 25 seconds, which leaves room for a busy machine. */
-const LOCK_TTL_MS = 60_000;
+/** The long load uses the default TTL. The short load shares the machine with many other tests. */
+const LOCK_OPTIONS = IS_FULL_RUN ? {} : { ttlMs: 60_000 };
 
 /** The codes of errors that no load may cause. */
 const FAULTS = ["internal", "invalid_request", "protocol", "bad_data", "denied"];
@@ -202,7 +202,7 @@ async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[])
   const loaded = new LoadedCluster(store, cluster);
   await loaded.start();
   const { raft, store: keys } = await cluster.client();
-  const lock = store === "typed" ? null : await acquireLock(keys, "lock", { ttlMs: LOCK_TTL_MS });
+  const lock = store === "typed" ? null : await acquireLock(keys, "lock", LOCK_OPTIONS);
   // The state becomes largest if it grows first, while the nodes have compiled little code.
   const freeMemory = await fillMemory(store, raft);
   const plannedRounds = planRounds(store, new Prng(SEED).fork(store));

@@ -145,6 +145,9 @@ export const HASH_ENTRY_SEEDS: Runs = { whole: 400, round: 10, slice: 1 };
 /** Revocations beside a member that lags. */
 export const REVOCATION_SEEDS: Runs = { whole: 400, round: 20, slice: 3 };
 
+/** Leases on disks whose syncs take more than a second. */
+export const SLOW_SYNC_SEEDS: Runs = { whole: 100, round: 10, slice: 3 };
+
 /** Deployments of edited code on two servers and a witness. */
 export const PAIR_SEEDS: Runs = { whole: 30, round: 3, slice: 1 };
 

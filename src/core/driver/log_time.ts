@@ -82,7 +82,8 @@ export class LogTime {
   }
 }
 
-const TICK: Input = {
+/** The input with which `TickTimer` advances the log time. A hash entry has the same kind. */
+export const TICK: Input = {
   type: "propose",
   kind: EntryKind.tick,
   count: 1,

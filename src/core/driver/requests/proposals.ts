@@ -9,12 +9,10 @@ import { assert } from "../../../base/assert.ts";
 import { LeadershipLostError, OverloadedError, type RaftError } from "../../../base/errors.ts";
 import {
   PROPOSALS_BATCH_MAX,
-  PROPOSALS_PER_MS_MAX,
   PROPOSALS_WAITING_BYTES_MAX,
   PROPOSALS_WAITING_MAX,
 } from "../../../base/limits.ts";
 import type { ProposalReadings } from "../../observability/node_readings.ts";
-import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { RecordBatch } from "../../storage/log/log.ts";
 import {
   type BatchHeader,
@@ -131,12 +129,12 @@ export class Proposals {
   }
 
   /**
-   * Removes at least one queued command, and up to about `bytesMax` bytes or `PROPOSALS_BATCH_MAX`
-   * commands. If not all fit, they are chosen round-robin across clients.
+   * Removes at least one queued command, and up to about `bytesMax` bytes or `countMax` commands.
+   * If not all fit, they are chosen round-robin across clients.
    */
-  takeWaiting(bytesMax: number): Proposal[] {
+  takeWaiting(bytesMax: number, countMax: number = PROPOSALS_BATCH_MAX): Proposal[] {
     assert(this.hasWaiting, "no proposal is waiting");
-    const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
+    const fits = this.waitingCount <= countMax && this.#waitingBytes <= bytesMax;
     if (fits && this.#waitingProposals.length === this.#waitingCount) {
       const all = this.#waitingProposals;
       this.#waitingProposals = [];
@@ -148,7 +146,7 @@ export class Proposals {
     this.#waitingProposals = [];
     const taken: Proposal[] = [];
     let bytes = 0;
-    while (this.#leftoverProposals.size > 0 && taken.length < PROPOSALS_BATCH_MAX) {
+    while (this.#leftoverProposals.size > 0 && taken.length < countMax) {
       const next = this.#leftoverProposals.peek().command.length;
       if (taken.length > 0 && bytes + next > bytesMax) break;
       bytes += next;
@@ -246,66 +244,6 @@ export class Proposals {
       this.#batchesInLog = this.#batchesInLog.slice(this.#firstUnresolvedBatch);
       this.#firstUnresolvedBatch = 0;
     }
-  }
-}
-
-/**
- * Limits the unapplied commands in the leader's log to the number needed to keep the node and the
- * network busy. The order of the log is fixed, so a new client would have to wait for the whole
- * backlog. Commands that are held in the queue can instead be scheduled round-robin across clients.
- */
-export class BacklogLimiter {
-  /** The number and the sum of all observed times from appending a command to applying it. */
-  readonly commitTimings: { count: number; totalMs: number } = { count: 0, totalMs: 0 };
-  readonly #clock: Clock;
-  readonly #proposals: Proposals;
-  /** True while queued commands must wait until some commands in the log are applied. */
-  #isHoldingProposals = false;
-  /** The shortest observed time from appending a command to applying it. */
-  #minCommitLatencyMs = 0;
-  #timedEntry: { readonly index: Index; readonly atMs: number } | null = null;
-
-  constructor(clock: Clock, proposals: Proposals) {
-    this.#clock = clock;
-    this.#proposals = proposals;
-  }
-
-  shouldHoldProposals(mayHold: boolean): boolean {
-    this.#isHoldingProposals = mayHold && this.#isFull;
-    return this.#isHoldingProposals;
-  }
-
-  onAppended(index: Index): void {
-    this.#timedEntry ??= { index, atMs: this.#clock.nowMs() };
-  }
-
-  /** Returns true if held commands can now proceed. */
-  applied(index: Index): boolean {
-    if (this.#timedEntry !== null && index >= this.#timedEntry.index) {
-      const tookMs = this.#clock.nowMs() - this.#timedEntry.atMs;
-      this.#timedEntry = null;
-      this.commitTimings.count += 1;
-      this.commitTimings.totalMs += tookMs;
-      this.#minCommitLatencyMs = this.#minCommitLatencyMs === 0
-        ? tookMs
-        : Math.min(this.#minCommitLatencyMs, tookMs);
-    }
-    return this.#isHoldingProposals && !this.#isFull;
-  }
-
-  /**
-   * Resets the latency, which may differ under a new leader. Returns true if commands were being
-   * held, which this node may now have to reject.
-   */
-  roleChanged(): boolean {
-    this.#timedEntry = null;
-    this.#minCommitLatencyMs = 0;
-    return this.#isHoldingProposals;
-  }
-
-  get #isFull(): boolean {
-    const inFlightMax = PROPOSALS_PER_MS_MAX * this.#minCommitLatencyMs;
-    return this.#proposals.inLogCount >= Math.max(PROPOSALS_BATCH_MAX, inFlightMax);
   }
 }
 

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { PROPOSALS_BATCH_MAX } from "../../../../src/base/limits.ts";
+import type { Clock } from "../../../../src/base/runtime/runtime.ts";
+import { BacklogLimiter } from "../../../../src/core/driver/requests/backlog_limiter.ts";
+
+function setUp() {
+  const state = { nowMs: 0, inLogCount: 0, index: 0, applyMs: 0 };
+  const limiter = new BacklogLimiter({ nowMs: () => state.nowMs } as Clock, state);
+  /** Reports each command as a batch of its own. */
+  const apply = (count: number, eachMs: number): void => {
+    for (let at = 0; at < count; at += 1) {
+      state.index += 1;
+      state.applyMs += eachMs;
+      limiter.applied(state);
+    }
+  };
+  return { state, limiter, apply };
+}
+
+describe("BacklogLimiter", () => {
+  it("admits costly commands for 100 ms of apply time, and holds the others", () => {
+    const { state, limiter, apply } = setUp();
+    apply(40, 5);
+    assert.equal(limiter.batchCountMax, 20);
+    state.inLogCount = 19;
+    assert.deepEqual([limiter.shouldHoldProposals(true), limiter.batchCountMax], [false, 1]);
+    state.inLogCount = 20;
+    assert.equal(limiter.shouldHoldProposals(true), true);
+  });
+
+  it("adds the commands that the state machine applies during one commit", () => {
+    const { state, limiter, apply } = setUp();
+    limiter.onAppended(1);
+    state.nowMs = 200;
+    apply(40, 5);
+    assert.equal(limiter.batchCountMax, 60);
+  });
+
+  it("admits a command whatever it costs", () => {
+    const { limiter, apply } = setUp();
+    apply(20, 10_000);
+    assert.equal(limiter.shouldHoldProposals(true), false);
+    assert.ok(limiter.batchCountMax >= 1);
+  });
+
+  it("does not take a pause of the process for a costly command", () => {
+    const { limiter, apply } = setUp();
+    apply(1, 5_000);
+    assert.equal(limiter.batchCountMax, PROPOSALS_BATCH_MAX);
+  });
+
+  it("raises the limit again while commands are cheap", () => {
+    const { limiter, apply } = setUp();
+    apply(40, 5);
+    apply(PROPOSALS_BATCH_MAX, 0.001);
+    assert.equal(limiter.batchCountMax, PROPOSALS_BATCH_MAX);
+  });
+});
