@@ -243,6 +243,14 @@ export const nodeMutations: readonly Mutation[] = [
     simulator: "revocations",
   },
   {
+    name: "revoked_request_is_retried",
+    fault: "The HTTP API keeps retrying a lock request after its client was revoked.",
+    file: "src/server/gateways/api/api_connection.ts",
+    find: "if (ids.some((id) => certificate.revokedIds.has(id))) listener();",
+    replace: "",
+    simulator: "revocations",
+  },
+  {
     name: "forwarding_keeps_old_revocations",
     fault: "A member that has caught up still forwards with the digest of its earlier list.",
     file: "src/server/node/clients/forwarder.ts",

@@ -44,6 +44,12 @@ function signsDeterministically(signingKey: unknown): boolean {
   return type === "ed25519" || type === "ed448";
 }
 
+/** The module does not export the class of a private key. */
+function privateKeyPrototype(): object {
+  const { privateKey } = nodeCrypto.generateKeyPairSync("ec", { namedCurve: "P-256" });
+  return Object.getPrototypeOf(privateKey);
+}
+
 /** The result of the command has this message, so it must be the same on every runtime. */
 function notDeterministicError(name: string): Error {
   const message = `Cannot call ${name} of node:crypto in a handler, because each node could get ` +
@@ -73,5 +79,7 @@ export function guardCryptoModule(isGuarded: () => boolean): void {
   }
   guard(nodeCrypto.Sign.prototype, "sign", ([key]) => signsDeterministically(key));
   guard(nodeCrypto.ECDH.prototype, "generateKeys");
+  // The encryption of a private key uses a random salt.
+  guard(privateKeyPrototype(), "export", ([options]) => Object(options).cipher === undefined);
   nodeModule.syncBuiltinESMExports();
 }

@@ -36,6 +36,10 @@ const randomBytes: Replacement = ([size, callback], callReal) => {
   return isSynchronous ? randomBytesFromGlobal(size as number) : callReal();
 };
 
+/** The real function also accepts a fractional size, such as `length / 2`. */
+const randomBytesOfAnySize: Replacement = ([size, callback], callReal) =>
+  randomBytes([typeof size === "number" ? Math.trunc(size) : size, callback], callReal);
+
 const randomInt: Replacement = (args, callReal) => {
   const [first, second, callback] = args as [number, number | undefined, unknown];
   const [min, max] = second === undefined ? [0, first] : [first, second];
@@ -82,16 +86,23 @@ function redirect(
   }
 }
 
+/** These deprecated names are getters or read-only, so `redirect` cannot wrap them. */
+const ALIASES_OF_RANDOM_BYTES = ["pseudoRandomBytes", "prng", "rng"];
+
 const UUID_AND_BYTES = { randomUUID: () => crypto.randomUUID(), randomBytes };
 
 const ALL_REPLACEMENTS = {
   ...UUID_AND_BYTES,
+  randomBytes: randomBytesOfAnySize,
   randomInt,
   randomUUIDv7: () => uuidOfVersion7(Date.now()),
 };
 
 /** The functions of node:crypto that `redirectRandomFunctions` makes deterministic. */
-export const REDIRECTED_FUNCTIONS: readonly string[] = Object.keys(ALL_REPLACEMENTS);
+export const REDIRECTED_FUNCTIONS: readonly string[] = [
+  ...Object.keys(ALL_REPLACEMENTS),
+  ...ALIASES_OF_RANDOM_BYTES,
+];
 
 /** Wraps only `randomUUID` and `randomBytes`. They call the originals unless `isRedirected`. */
 export function redirectUuidAndBytes(isRedirected: () => boolean): void {
@@ -102,6 +113,9 @@ export function redirectUuidAndBytes(isRedirected: () => boolean): void {
 /** Wraps all supported functions. They call the originals unless `isRedirected`. */
 export function redirectRandomFunctions(isRedirected: () => boolean): void {
   redirect(nodeCrypto, ALL_REPLACEMENTS, isRedirected);
+  for (const name of ALIASES_OF_RANDOM_BYTES) {
+    Reflect.defineProperty(nodeCrypto, name, { value: nodeCrypto.randomBytes, writable: true });
+  }
   redirect(Reflect.get(globalThis, "Bun") ?? {}, { randomUUIDv7: randomUuidOfBun }, isRedirected);
   nodeModule.syncBuiltinESMExports();
 }

@@ -144,7 +144,7 @@ function hasFormat(format: Format): boolean {
   return current !== null && current.format >= format;
 }
 
-// These wrappers are installed before the application's code runs, because that code can save a
+// These wrappers are installed as soon as the library loads, because a later module can save a
 // function when it loads. On Bun, every named import from "bun" does so.
 redirectRandomFunctions(() => hasFormat(HANDLER_BUILTINS_FORMAT) && current!.seed !== null);
 guardCryptoModule(() => hasFormat(HANDLER_BUILTINS_FORMAT) && current!.isReplicated === true);

@@ -43,6 +43,13 @@ describe("the random functions of node:crypto", () => {
     });
   }
 
+  it("use the seed for a fractional size, and under their deprecated names", () => {
+    const expected = resultOf(() => String(nodeCrypto.randomBytes(7)));
+    for (const name of ["randomBytes", "pseudoRandomBytes", "prng", "rng"]) {
+      assert.equal(resultOf(() => String(Reflect.get(nodeCrypto, name)(7.5))), expected, name);
+    }
+  });
+
   it("return every integer of a range, and refuse an invalid range", () => {
     const drawn = resultOf(() => Array.from({ length: 200 }, () => nodeCrypto.randomInt(-2, 3)));
     assert.deepEqual(new Set(drawn as number[]), new Set([-2, -1, 0, 1, 2]));
@@ -97,6 +104,7 @@ describe("the other functions of node:crypto", () => {
     "verification": () => nodeCrypto.verify("sha256", data, ecdsa.publicKey, signature),
     "an Ed25519 signature": () => nodeCrypto.sign(null, data, ed25519.privateKey),
     "an RSA signature with a PEM key": () => nodeCrypto.sign("sha256", data, pem),
+    "a plain key": () => ecdsa.privateKey.export({ type: "pkcs8", format: "der" }),
     "an RSA signature of a stream": () => signer().sign({ key: rsa.privateKey }),
   };
   for (const [name, run] of Object.entries(deterministic)) {
@@ -108,6 +116,13 @@ describe("the other functions of node:crypto", () => {
   const random: Record<string, () => unknown> = {
     "randomFillSync": () => nodeCrypto.randomFillSync(Buffer.alloc(8)),
     "generateKeyPairSync": () => nodeCrypto.generateKeyPairSync("ed25519"),
+    "an encrypted key": () =>
+      ecdsa.privateKey.export({
+        type: "pkcs8",
+        format: "pem",
+        cipher: "aes-256-cbc",
+        passphrase: "a",
+      }),
     "publicEncrypt": () => nodeCrypto.publicEncrypt(rsa.publicKey, data),
     "ECDH keys": () => nodeCrypto.createECDH("prime256v1").generateKeys(),
     "an ECDSA signature": () => nodeCrypto.sign("sha256", data, ecdsa.privateKey),

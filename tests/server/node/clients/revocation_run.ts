@@ -20,6 +20,7 @@ const BALLAST_WRITES = 300;
 const HTTP_REQUESTS = [
   { port: PORTS.api, line: "PUT /v1/kv/a", body: "stolen" },
   { port: PORTS.api, line: "GET /v1/kv/a" },
+  { port: PORTS.api, line: "POST /v1/locks/l?lease=LEASE" },
   { port: PORTS.etcd, line: "POST /v3/kv/put", body: '{"key":"YQ==","value":"MQ=="}' },
   { port: PORTS.etcd, line: "POST /v3/kv/range", body: '{"key":"YQ=="}' },
 ];
@@ -57,6 +58,9 @@ export async function runRevocation(seed: number): Promise<void> {
   await world.settle(eve.put("a", "original"));
   const ann = new KeyValueClient(world.clientAt(follower, "ann", "writer"));
   await world.settle(ann.put("b", "0"));
+  const lease = await world.settle(eve.grantLease(600_000));
+  const lockChanges = store.watchPrefix("l/");
+  await world.settle(lockChanges.ready());
   const lag = prng.pick(LAGS);
   const catchUp = await makeFollowerLag(world, lag);
 
@@ -69,7 +73,8 @@ export async function runRevocation(seed: number): Promise<void> {
     () => eve.get("a"),
     () => client[sendRevocations]({ add: [], remove: [entry] }, {}),
     ...HTTP_REQUESTS.map((request) => async () => {
-      assert.match(await world.http(world.client("eve", role), follower, request), /^HTTP\S+ 2/);
+      const sent = { ...request, line: request.line.replace("LEASE", String(lease.id)) };
+      assert.match(await world.http(world.client("eve", role), follower, sent), /^HTTP\S+ 2/);
     }),
   ];
   const succeeded: number[] = [];
@@ -88,6 +93,13 @@ export async function runRevocation(seed: number): Promise<void> {
   assert.deepEqual(succeeded, [], `the revoked client was served beside the lag "${lag}"`);
 
   await world.settle(ann.put("b", "1", { timeoutMs: 50_000 }));
+  const { revision } = await world.settle(store.put("l/end", ""));
+  const { value: firstChange } = await world.settle(lockChanges.next());
+  assert.equal(
+    firstChange?.revision,
+    revision,
+    "the revoked client has joined the queue of a lock",
+  );
   assert.equal(await world.settle(store.getText("a")), "original");
   assert.deepEqual(await world.settle(operator[sendRevocations]({ add: [], remove: [] }, {})), [
     entry,

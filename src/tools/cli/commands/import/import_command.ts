@@ -353,7 +353,7 @@ export const importKeys = declareCommand({
     "This cluster assigns new revisions. The input can be the output of raft export, consul kv " +
     "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to strings.\n\n" +
     "A key that exists with another value is skipped and listed, and the exit code is then 4. " +
-    "--overwrite replaces such keys.\n\n" +
+    "A key with an equal value keeps its lifetime. --overwrite replaces both kinds.\n\n" +
     "In a raft export, a key's ttlMs counts from the time of the import. A lease whose id was " +
     "chosen by an etcd client is recreated, so that the client can keep it alive. Keys of " +
     "other leases get the remaining lease time as their TTL. An etcd export contains no " +
