@@ -8,6 +8,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { get } from "node:https";
@@ -130,6 +131,34 @@ function commandLines(pid: number): string {
 }
 
 describe("a cluster with a secret", () => {
+  itWithSite("records the revocation of another cluster's credential, but fails", async (site) => {
+    await site.node(1, ["--bootstrap"]).start();
+    const other = { RAFT_SECRET: newSecret() };
+    const issue = async (name: string, variables: Record<string, string>, flags = "") => {
+      await site.ok(`tls client ${name} --role writer`, variables);
+      const token = await site.ok(`tls token ${name} --role writer -q${flags}`, variables);
+      writeFileSync(site.path(`${name}.token`), token);
+    };
+    await issue("own", site.variables);
+    await issue("foreign", other);
+    await issue("renamed", site.variables, " --cluster staging");
+    writeFileSync(site.path("large"), "");
+    truncateSync(site.path("large"), 2 ** 30);
+    const exits = {
+      "tls/own": 0,
+      "own.token": 0,
+      "tls/foreign": 4,
+      "foreign.token": 4,
+      "renamed.token": 4,
+      "--undo tls/foreign": 0,
+      "large": 9,
+    };
+    for (const [what, exit] of Object.entries(exits)) {
+      assertExit(await site.run(`tls revoke ${what}`), exit);
+    }
+    assert.equal(JSON.parse(await site.ok("tls revoked --json")).revoked.length, 4);
+  });
+
   itWithSite("keeps its rows through a replacement, a witness and a restore", async (site) => {
     mkdirSync(site.path("backups"));
     const sql = ["--store", "sql", "--backup", site.path("backups")];

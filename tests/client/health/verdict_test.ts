@@ -207,6 +207,14 @@ describe("the health verdict", () => {
     assert.equal(summaryOf([...survey(), other]), "degraded true 1 client_denied");
   });
 
+  it("does not offer to replace a member that has another secret", () => {
+    const failure = { code: "denied", detail: "", reasonCode: "wrong_secret" } as const;
+    const probes = survey({ down: [3] }).map((probe) =>
+      probe.failure ? { ...probe, failure } : probe
+    );
+    assert.deepEqual(new Set(actionsOf(probes)), new Set(["check_node"]));
+  });
+
   it("does not count a voter that has lost its data", () => {
     const empty = { configurationIndex: 0, term: 0, members: [memberOf(2)] };
     const probes = survey({ leader: 0, down: [3], fields: { 2: empty } });

@@ -127,7 +127,7 @@ describe("a leader with the page check", () => {
     assert.deepEqual(await listOf(world), [1, 3]);
   });
 
-  it("finds damage in a page that nobody reads, and raises no alarm", async () => {
+  it("finds damage in a page that no query reads, and raises no alarm", async () => {
     const world = await started(1);
     world.host(1).disk.corrupt(FIRST_PAGE);
     await world.pass(DATABASE_VERIFY_INTERVAL_MS_MIN);

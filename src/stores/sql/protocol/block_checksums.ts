@@ -2,8 +2,8 @@
  * The checksums with which a SQLite process verifies what it reads from the database file and the WAL.
  *
  * Each file consists of _blocks_, and has a _table_ with a checksum for each. The node and its SQLite
- * processes share the tables. Whoever writes a block also writes its checksum. A reader never uses a
- * block that is being written, so it never uses that checksum either.
+ * processes share the tables. The process that writes a block also writes its checksum. A reader never
+ * uses a block that is being written, so it never uses that checksum either.
  *
  * @module
  */
