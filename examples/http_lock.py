@@ -10,6 +10,7 @@ import argparse
 import http.client
 import json
 import os
+import queue
 import socket
 import ssl
 import threading
@@ -33,6 +34,43 @@ def now():
     return time.monotonic()
 
 
+class Attempt:
+    """One request to one node. `is_final` becomes true unless a retry could do better."""
+
+    def __init__(self, node, connection):
+        self.node, self.connection, self.sent = node, connection, now()
+        self.is_final, self.failure = False, "no response"
+        self.response = self.text = self.error = None
+
+    def run(self, request, outcomes):
+        """Sends the request, and puts this attempt into the queue `outcomes` after it has ended."""
+        try:
+            self.connection.request(*request)
+            self.response = self.connection.getresponse()
+            self.text = self.response.read()
+            self.is_final = self.response.status not in (408, 429, 502, 503, 504)
+            self.failure = self.text.decode(errors="replace").strip()
+        except ssl.SSLCertVerificationError as error:
+            self.is_final, self.error = True, error
+        except (OSError, http.client.HTTPException) as error:
+            self.failure = repr(error)
+        except Exception as error:  # The caller's thread raises it.
+            self.is_final, self.error = True, error
+        finally:
+            self.connection.close()
+            outcomes.put(self)
+
+    def result(self):
+        """Returns the JSON response of a final attempt, or raises its error."""
+        if self.error is not None:
+            raise self.error
+        if self.response.status < 400:
+            return json.loads(self.text)
+        if "json" in self.response.getheader("Content-Type", ""):
+            raise ApiError(json.loads(self.text))
+        raise ApiError({"code": "proxy_error", "detail": self.response.reason})
+
+
 class Cluster:
     """Sends requests to any node. `tls` is a directory that `raft tls client` has created."""
 
@@ -46,46 +84,39 @@ class Cluster:
             self.context = ssl.create_default_context(cafile=f"{tls}/ca.crt")
             self.context.load_cert_chain(f"{tls}/client.crt", f"{tls}/client.key")
 
-    def send(self, method, path, body=None, timeout=6, retry_for=30):
-        """Returns the JSON response. Tries each node for `timeout` seconds, and then the next."""
+    def send(self, method, path, body=None, **limits):
+        """Returns the JSON response. `limits` are those of `send_timed`."""
+        return self.send_timed(method, path, body, **limits)[0]
+
+    def send_timed(self, method, path, body=None, timeout=6, retry_for=30, keep_open=0):
+        """Returns the first JSON response, and the time at which its attempt was sent.
+
+        Tries the next node after `timeout` seconds. The earlier attempt stays open, for at least
+        `keep_open` seconds in total, and its response still counts.
+        """
         headers = {"Idempotency-Key": str(uuid.uuid4())}  # All attempts are applied once.
-        deadline, at, unanswered = now() + retry_for, self.preferred, []
-        try:
-            while True:
-                connection = self._connection(self.urls[at], timeout)
+        # A disconnect gives up the queue position of a lock request. An attempt therefore stays
+        # open until the other nodes have received the request.
+        keep_open = max(keep_open, timeout * (len(self.urls) + 1))
+        deadline, at, outcomes = now() + retry_for, self.preferred, queue.SimpleQueue()
+        while True:
+            attempt = Attempt(at, self._connection(self.urls[at], keep_open))
+            request = (method, path, body, headers)
+            threading.Thread(target=attempt.run, args=(request, outcomes), daemon=True).start()
+            retry_at = now() + timeout
+            while (remaining := retry_at - now()) > 0:
                 try:
-                    connection.request(method, path, body, headers)
-                    response = connection.getresponse()
-                    text = response.read()
-                    if response.status not in (408, 429, 502, 503, 504):
-                        self.preferred = at
-                        if response.status < 400:
-                            return json.loads(text)
-                        if "json" in response.getheader("Content-Type", ""):
-                            raise ApiError(json.loads(text))
-                        raise ApiError({"code": "proxy_error", "detail": response.reason})
-                    failure = text.decode(errors="replace").strip()
-                except ssl.SSLCertVerificationError:
-                    raise
-                except socket.timeout:
-                    failure = "no response"
-                    # A disconnect gives up the queue position of a lock request. The connection
-                    # therefore stays open until the other nodes have received the request.
-                    unanswered.append(connection)
-                    if len(unanswered) > len(self.urls):
-                        unanswered.pop(0).close()
-                except (OSError, http.client.HTTPException) as error:
-                    failure = repr(error)
-                finally:
-                    if connection not in unanswered:
-                        connection.close()
-                if now() >= deadline:
-                    raise TimeoutError(f"{method} {path}: the outcome is unknown: {failure}")
-                at = (at + 1) % len(self.urls)
-                time.sleep(0.1)
-        finally:
-            for connection in unanswered:
-                connection.close()
+                    finished = outcomes.get(timeout=remaining)
+                except queue.Empty:
+                    break
+                if finished.is_final:
+                    self.preferred = finished.node
+                    return finished.result(), finished.sent
+                if finished is attempt:
+                    retry_at = now() + 0.1
+            if now() >= deadline:
+                raise TimeoutError(f"{method} {path}: the outcome is unknown: {attempt.failure}")
+            at = (at + 1) % len(self.urls)
 
     def _connection(self, url, timeout):
         if url.scheme == "https":
@@ -109,10 +140,11 @@ class Lock:
         self.lease = self.cluster.send("POST", f"/v1/leases?ttl={round(self.ttl * 1000)}ms")["id"]
         self._ended = threading.Event()
         self._valid_until = 0
-        threading.Thread(target=self._keep_alive, daemon=True).start()
+        self._start(self._keep_alive)
         try:
             entry = self._acquire()
             self.key, self.token = entry["key"], entry["token"]
+            self._start(self._watch_for_break)
             # After a long wait, the last renewal may be too old to start work.
             if not self.held():
                 self._renew(retry_for=30)
@@ -157,26 +189,42 @@ class Lock:
                 raise TimeoutError(str(error)) from None
             raise
 
-    def _renew(self, retry_for):
-        sent = now()  # The TTL counts from before the request, and not from the response.
-        path = f"/v1/leases/{self.lease}"
-        self.cluster.send("POST", path, timeout=self.ttl / 8, retry_for=retry_for)
-        self._valid_until = max(self._valid_until, sent + self.ttl)
+    def _start(self, loop):
+        threading.Thread(target=loop, args=(self._ended,), daemon=True).start()
 
-    def _keep_alive(self):
-        ended, delay = self._ended, 0
-        while not ended.wait(delay):
+    def _renew(self, retry_for):
+        lease = self.lease
+        limits = {"timeout": self.ttl / 8, "retry_for": retry_for, "keep_open": self.ttl * 2 / 3}
+        _, sent = self.cluster.send_timed("POST", f"/v1/leases/{lease}", **limits)
+        if lease == self.lease:  # This object may have been used for another acquisition since.
+            # The TTL counts from before the request, and not from the response.
+            self._valid_until = max(self._valid_until, sent + self.ttl)
+
+    def _keep_alive(self, ended):
+        while not ended.is_set():
+            due_in = self._valid_until - self.ttl * 3 / 4 - now()
+            if due_in > 0:
+                # Unlike `now`, a wait does not count the time while the host is suspended.
+                ended.wait(min(1, due_in))
+                continue
             try:
-                if now() >= self._valid_until - self.ttl * 3 / 4:
-                    self._renew(retry_for=self.ttl / 4)
-                delay = min(1, self.ttl / 8)
-                # `raft lock break` creates this key, and revokes the lease 5 seconds later.
-                not_broken = {"key": f"{self.key}/break", "exists": False}
-                limits = {"timeout": delay, "retry_for": 1.5 * delay}
-                if self.token and not self._transact([not_broken], [], **limits):
+                self._renew(retry_for=self.ttl / 2)
+            except TimeoutError:
+                pass  # A lease does not expire while the cluster has no leader.
+            except ApiError:
+                ended.set()
+
+    def _watch_for_break(self, ended):
+        # `raft lock break` creates this key, and revokes the lease 5 seconds later.
+        not_broken = {"key": f"{self.key}/break", "exists": False}
+        interval = min(1, self.ttl / 8)
+        limits = {"timeout": interval, "retry_for": self.ttl / 2, "keep_open": self.ttl * 2 / 3}
+        while not ended.wait(interval):
+            try:
+                if not self._transact([not_broken], [], **limits):
                     ended.set()
             except TimeoutError:
-                delay = 0  # A lease does not expire while the cluster has no leader.
+                pass
             except ApiError:
                 ended.set()
 

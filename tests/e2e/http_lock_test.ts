@@ -24,9 +24,9 @@ function startPython(args: readonly string[], folder: string): OwnProcess {
 }
 
 /** Starts the nodes with API ports. In the Python scripts, `cluster` is a client for those ports. */
-async function startWithApi(cluster: TestCluster) {
+async function startWithApi(cluster: TestCluster, flags: readonly string[] = []) {
   const apis = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const start = (node: TestNode) => node.start(["--api", apis[node.id - 1]!]);
+  const start = (node: TestNode) => node.start(["--api", apis[node.id - 1]!, ...flags]);
   await Promise.all(cluster.nodes.map(start));
   await cluster.leader();
   const tls = tlsOption.tls?.directory;
@@ -141,6 +141,66 @@ assert not late.put("last", "late")
   } finally {
     await holder.kill();
   }
+});
+
+for (const role of ["leader", "follower"]) {
+  itWithCluster({
+    name: `the Python example keeps its lock if the ${role} that it uses is paused`,
+    skip,
+  }, async (cluster) => {
+    const { python } = await startWithApi(cluster, ["--election-timeout", "2s"]);
+    const leader = await cluster.leader();
+    const node = role === "leader" ? leader : cluster.nodes.find((one) => one !== leader)!;
+    const holder = python(`
+import signal
+cluster.preferred = ${node.id - 1}
+with Lock(cluster, "job", ttl=20) as lock:
+    os.kill(${node.process.pid}, signal.SIGSTOP)
+    paused = now()
+    while lock._valid_until < paused + lock.ttl:
+        assert lock.held()
+        time.sleep(0.05)
+    assert lock.put("last", "after a renewal")
+`);
+    try {
+      assertExit(await resultOf(holder, []), 0);
+    } finally {
+      await holder.kill();
+      await node.kill();
+    }
+  });
+}
+
+/** A node that responds to the first renewal only after the third arrives, and to no other. */
+const LATE_RENEWAL = `
+import http.server, threading
+from http_lock import Cluster, Lock, now
+
+arrivals, third = [], threading.Event()
+
+class Node(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        arrivals.append(now())
+        if len(arrivals) == 3:
+            third.set()
+        (third if len(arrivals) == 1 else threading.Event()).wait()
+        self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n{}")
+
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Node)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+lock = Lock(Cluster([f"http://127.0.0.1:{server.server_port}"]), "job", ttl=8)
+lock.lease, lock._valid_until = 1, 0
+before = now()
+lock._renew(retry_for=8)
+assert before + lock.ttl <= lock._valid_until <= arrivals[0] + lock.ttl
+`;
+
+itWithCluster({
+  name: "the Python example counts a late renewal, from the time at which it was sent",
+  nodeCount: 0,
+  skip,
+}, async ({ folder }) => {
+  assertExit(await resultOf(startPython(["-c", LATE_RENEWAL], folder), []), 0);
 });
 
 itWithCluster({

@@ -4,6 +4,9 @@
  * A lease expires by the cluster's clock, which never runs faster than real time. The lease
  * therefore lives for at least its full TTL after its last successful renewal was *sent*.
  *
+ * Renewals are sent at a fixed interval, even if an earlier one is still pending. A slow renewal
+ * therefore neither delays the next attempt nor is abandoned for it.
+ *
  * @module
  */
 import {
@@ -33,6 +36,11 @@ const TTL_MS = 10_000;
 const RENEWAL_SHARE = 1 / 4;
 const RETRY_SHARE = 1 / 40;
 const LOST_SHARE = 2 / 3;
+/**
+ * The timeout of a renewal, as a fraction of the TTL. It ends just before the lease counts as lost,
+ * so that the renewal's error can explain the loss.
+ */
+const TIMEOUT_SHARE = LOST_SHARE - RENEWAL_SHARE - 1 / 100;
 /** A lease needs at least this fraction of its TTL left before new work may start under it. */
 const FRESH_SHARE = 1 / 2;
 
@@ -79,6 +87,8 @@ export interface KeepLeaseOptions {
 
 type SendOptions = Pick<ProposeOptions, "signal" | "timeoutMs">;
 
+type TimerName = "renewal" | "loss";
+
 interface Renewed {
   readonly id: Index;
   readonly ttlMs: number;
@@ -106,8 +116,11 @@ export class KeptLease {
   readonly #leaseLostController = new AbortController();
   /** Cancels pending requests after the lease is released or lost. */
   readonly #leaseEndedController = new AbortController();
+  /** The latest time at which a successful renewal was sent. */
   #renewedAtMs: number;
-  #timers: TimerHandle[] = [];
+  /** The time at which the latest renewal was sent, whatever its outcome. */
+  #attemptedAtMs: number;
+  readonly #timers = new Map<TimerName, TimerHandle>();
   #lastRenewalError: RaftError = new NoQuorumError("The lease keep-alive got no response in time");
   readonly #renewalListeners = new Set<(lease: KeptLease) => void>();
 
@@ -128,7 +141,9 @@ export class KeptLease {
     this.#options = options;
     this.#clock = options.clock;
     this.#renewedAtMs = sentAtMs;
+    this.#attemptedAtMs = sentAtMs;
     this.#onRenewed(sentAtMs);
+    this.#scheduleRenewal(RENEWAL_SHARE);
   }
 
   /**
@@ -229,25 +244,28 @@ export class KeptLease {
 
   #stopRenewing(): void {
     this.#leaseEndedController.abort();
-    this.#clearTimers();
+    for (const timer of this.#timers.values()) this.#clock.clearTimer(timer);
+    this.#timers.clear();
   }
 
   #onRenewed(sentAtMs: number): void {
     this.#renewedAtMs = sentAtMs;
-    this.#clearTimers();
-    this.#scheduleAtTtlFraction(LOST_SHARE, () => this.#markLeaseLost(this.#lastRenewalError));
-    this.#scheduleAtTtlFraction(RENEWAL_SHARE, () => void this.#renew());
+    const lostAtMs = sentAtMs + this.ttlMs * LOST_SHARE;
+    this.#setTimer("loss", lostAtMs, () => this.#markLeaseLost(this.#lastRenewalError));
     for (const callback of this.#renewalListeners) callback(this);
   }
 
   async #renew(): Promise<void> {
     const sentAtMs = this.#clock.nowMs();
     const { signal } = this.#leaseEndedController;
+    this.#attemptedAtMs = sentAtMs;
+    this.#scheduleRenewal(RENEWAL_SHARE);
     try {
-      // Use a short timeout, so that there is time to retry at a new leader.
-      const timeoutMs = this.ttlMs * RENEWAL_SHARE;
-      await this.#store.keepLeaseAlive(this.id, { timeoutMs, signal, ...this.pin });
-      if (!signal.aborted) this.#onRenewed(sentAtMs);
+      // Slow renewals overlap, so they would otherwise keep the process alive forever.
+      const send = { timeoutMs: this.ttlMs * TIMEOUT_SHARE, signal, isAwaited: false };
+      await this.#store.keepLeaseAlive(this.id, { ...send, ...this.pin });
+      // A later renewal may have succeeded first.
+      if (!signal.aborted && sentAtMs > this.#renewedAtMs) this.#onRenewed(sentAtMs);
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof RaftError)) throw error;
@@ -256,22 +274,23 @@ export class KeptLease {
       }
       // An unknown outcome does not explain why the lease was lost.
       if (!(error instanceof UnknownOutcomeError)) this.#lastRenewalError = error;
-      const share = (sentAtMs - this.#renewedAtMs) / this.ttlMs;
-      this.#scheduleAtTtlFraction(share + RETRY_SHARE, () => void this.#renew());
+      if (sentAtMs === this.#attemptedAtMs) this.#scheduleRenewal(RETRY_SHARE);
     }
   }
 
-  /** Calls `callback` at `fraction` × TTL after the last renewal. */
-  #scheduleAtTtlFraction(fraction: number, callback: () => void): void {
-    const atMs = this.#renewedAtMs + this.ttlMs * fraction;
-    const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
-    this.#clock.unref?.(timer);
-    this.#timers.push(timer);
+  /** Schedules the next renewal for `fraction` × TTL after the latest attempt. */
+  #scheduleRenewal(fraction: number): void {
+    const atMs = this.#attemptedAtMs + this.ttlMs * fraction;
+    this.#setTimer("renewal", atMs, () => void this.#renew());
   }
 
-  #clearTimers(): void {
-    for (const timer of this.#timers) this.#clock.clearTimer(timer);
-    this.#timers = [];
+  /** Replaces the timer that has this name. */
+  #setTimer(name: TimerName, atMs: number, callback: () => void): void {
+    const previous = this.#timers.get(name);
+    if (previous !== undefined) this.#clock.clearTimer(previous);
+    const timer = this.#clock.setTimer(callback, Math.max(0, atMs - this.#clock.nowMs()));
+    this.#clock.unref?.(timer);
+    this.#timers.set(name, timer);
   }
 }
 

@@ -4,7 +4,7 @@ import { LeaseNotFoundError } from "../../../src/client/key_value/key_value_resp
 import { campaign } from "../../../src/client/recipes/election.ts";
 import { keepLease, type KeptLease } from "../../../src/client/recipes/kept_lease.ts";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";
-import { DeniedError } from "../../../src/base/errors.ts";
+import { DeniedError, UnreachableError } from "../../../src/base/errors.ts";
 import { replaceCluster } from "../../server/node/replace_cluster.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
@@ -54,6 +54,58 @@ describe("keepLease", () => {
       assert.equal(lease.remainingMs, 0, `key expired ${lease.remainingMs} ms too early`);
       assert.ok(Math.abs(leftMs - TTL_MS / 3) < 20, `lost with ${leftMs} ms left`);
     }
+  });
+
+  it("counts a renewal that succeeds after the next one was sent, from its own time of sending", async () => {
+    const world = new RecipeWorld(7);
+    const { store, runtime } = world.client("keeper");
+    const ttlMs = 1_000;
+    const lease = await world.settle(keepLease(store, { ttlMs, runtime }));
+    // A renewal has four hops: to the leader, to a follower, and back.
+    const hopMs = 80;
+    const latency = { minMs: hopMs, typicalMs: hopMs, tailChance: 0, tailMs: hopMs };
+    world.world.network.faults.latency = latency;
+    await world.pass(ttlMs);
+    const remaining: number[] = [];
+    lease.onRenewal(({ remainingMs }) => remaining.push(remainingMs));
+    await world.pass(5 * ttlMs);
+    assert.equal(lease.lost.aborted, false);
+    assert.equal(remaining.length, 20);
+    assert.ok(Math.max(...remaining) <= ttlMs - 4 * hopMs, `remaining times: ${remaining}`);
+  });
+
+  it("renews at the new leader if the leader is paused", async () => {
+    const world = new RecipeWorld(8);
+    const { store, lease } = await keeper(world);
+    world.cluster.leader!.machine.runtime!.process.pause();
+    await world.pass(TTL_MS * 3);
+    assert.equal(lease.lost.aborted, false);
+    assert.equal(await world.settle(store.getText("here")), "yes");
+  });
+
+  it("renews through another node if the follower that forwards its requests is paused", async () => {
+    const world = new RecipeWorld(9);
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
+    const { leader } = world.cluster;
+    const [forwarder, other] = world.others(leader);
+    const { name, store, runtime } = world.client("keeper");
+    const { network } = world.world;
+    network.cut({ from: [name], to: [leader!.machine.name, other!.machine.name], bothWays: true });
+    const lease = await world.settle(keepLease(store, { runtime }));
+    network.mendAll();
+    network.cut({ from: [name], to: [leader!.machine.name], bothWays: true });
+    await world.pass(lease.ttlMs);
+    forwarder!.machine.runtime!.process.pause();
+    await world.pass(lease.ttlMs * 3);
+    assert.equal(lease.lost.aborted, false);
+  });
+
+  it("reports the error of the last renewal as the reason for the loss", async () => {
+    const world = new RecipeWorld(10);
+    const { lease } = await keeper(world);
+    for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");
+    await world.until(() => lease.lost.aborted, { what: "the loss" });
+    assert.ok(lease.lost.reason instanceof UnreachableError, String(lease.lost.reason));
   });
 
   it("is lost soon after another client revokes it", async () => {
