@@ -15,10 +15,15 @@
  * so a holder stays a holder. A client that knows nothing of limits waits until it is first, which
  * is the same rule for the limit 1.
  *
+ * A waiter with the limit N watches the N entries before it, because it cannot hold the lock while
+ * all of them exist. A deletion only wakes the waiter: the deleted entry may have been a waiter too,
+ * so only a new read of the queue grants the lock.
+ *
  * @module
  */
 import { checkNumber } from "../../base/checks.ts";
 import { AbortedError, InvalidRequestError, RevisionCompactedError } from "../../base/errors.ts";
+import { TRANSACTION_STEPS_MAX } from "../../base/limits.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
 import type { KvEntry, KvItem } from "../../core/wire/messages/kv_messages.ts";
@@ -82,6 +87,9 @@ export interface LockPlace {
 export const LIMIT_SUFFIX = "/limit";
 
 const QUEUE_PAGE_KEYS_MAX = 1_000;
+
+/** The watches of one waiter. Without this bound, a large limit would use up those of the node. */
+const WAITER_WATCHES_MAX = 16;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -407,29 +415,56 @@ async function waitForKeyDeletion(
   }
 }
 
+/**
+ * Returns at most `WAITER_WATCHES_MAX` prefixes that cover the keys, and few other keys. Neighbors
+ * in a queue usually have similar lease ids, so their keys differ only in the last digits.
+ */
+function coveringPrefixes(keys: ReadonlySet<string>): string[] {
+  let prefixes = [...keys];
+  while (prefixes.length > WAITER_WATCHES_MAX) {
+    const longest = prefixes.reduce((length, prefix) => Math.max(length, prefix.length), 0);
+    prefixes = [...new Set(prefixes.map((prefix) => prefix.slice(0, longest - 1)))];
+  }
+  return prefixes;
+}
+
+/** True if all entries still exist. Unlike a listing, this does not scan the queue. */
+async function areAllQueued(
+  store: LockStore,
+  entries: readonly LockPlace[],
+  options: QueryOptions,
+): Promise<boolean> {
+  const conditions = entries.map(({ key, token }) => ({ key, createRevision: token }));
+  for (let start = 0; start < conditions.length; start += TRANSACTION_STEPS_MAX) {
+    const compare = conditions.slice(start, start + TRANSACTION_STEPS_MAX);
+    const { succeeded } = await store.transaction({ compare }, options);
+    if (!succeeded) return false;
+  }
+  return true;
+}
+
 /** Waits until one of the entries is deleted. May return earlier. Never times out. */
 async function waitForAnyDeletion(
   store: LockStore,
-  name: string,
-  { entries, signal }: { readonly entries: readonly LockPlace[]; readonly signal: AbortSignal },
+  entries: readonly LockPlace[],
+  signal: AbortSignal,
 ): Promise<void> {
-  // A watch of one key is not woken by the rest of the queue.
-  if (entries.length === 1) return await waitForKeyDeletion(store, entries[0]!.key, signal);
   const options = { signal, timeoutMs: Infinity, ...ON_LEADER };
   const keys = new Set(entries.map(({ key }) => key));
+  const watches = coveringPrefixes(keys).map((prefix) => store.watchPrefix(prefix, options));
   try {
-    await using watch = store.watchPrefix(`${name}/`, options);
-    await watch.ready();
-    // An entry may have been deleted before the watch started.
-    const queue = listQueueNewestFirst(store, name, { ...options, token: entries.at(-1)!.token });
-    for (const { token } of entries.toReversed()) {
-      if ((await queue.next()).value?.token !== token) return;
-    }
-    for await (const { op, key } of watch) {
-      if (op !== "put" && keys.has(decoder.decode(key))) return;
-    }
+    await Promise.all(watches.map((watch) => watch.ready()));
+    // An entry may have been deleted before the watches started.
+    if (!await areAllQueued(store, entries, options)) return;
+    await Promise.race(watches.map(async (watch) => {
+      for await (const { op, key } of watch) {
+        if (op !== "put" && keys.has(decoder.decode(key))) return;
+      }
+    }));
   } catch (error) {
     if (!(error instanceof RevisionCompactedError)) throw error;
+  } finally {
+    for (const watch of watches) watch.close();
   }
 }
 
@@ -495,7 +530,7 @@ async function waitInLockQueue(
     const { own, blockers } = position;
     if (blockers.length === 0) return lease.isFresh ? own : "late";
     if (!isBlocking) return null;
-    await waitForAnyDeletion(store, name, { entries: blockers, signal });
+    await waitForAnyDeletion(store, blockers, signal);
   }
 }
 

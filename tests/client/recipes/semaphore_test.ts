@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { LIST_BYTES_MAX } from "../../../src/base/limits.ts";
+import type { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import {
   acquireLock,
   type HeldLock,
@@ -47,6 +48,92 @@ async function contenders(limits: readonly number[], value = ""): Promise<Conten
   await world.join(limits, value);
   return world;
 }
+
+interface QueueWork {
+  /** The reads of the whole queue. A waiter makes one when it joins, and one for each wake-up. */
+  listings: number;
+  watches: number;
+  /** The changes that the watches have delivered. */
+  events: number;
+}
+
+/** Counts the work that locks cause through this store from now on. */
+function countWork(store: KeyValueClient): QueueWork {
+  const work = { listings: 0, watches: 0, events: 0 };
+  const transaction = store.transaction.bind(store);
+  store.transaction = (request, options) => {
+    if (request.then?.some((step) => "list" in step)) work.listings += 1;
+    return transaction(request, options);
+  };
+  const watchPrefix = store.watchPrefix.bind(store);
+  store.watchPrefix = (prefix, options) => {
+    work.watches += 1;
+    const watch = watchPrefix(prefix, options);
+    const next = watch.next.bind(watch);
+    watch.next = async () => {
+      const result = await next();
+      if (!result.done) work.events += 1;
+      return result;
+    };
+    return watch;
+  };
+  return work;
+}
+
+describe("the queue of a semaphore", () => {
+  it("wakes each waiter once if the holders leave in order", async () => {
+    const count = 40;
+    const world = await contenders([]);
+    const work = countWork(world.user.store);
+    await world.join(Array(count).fill(2));
+    assert.equal(work.listings, count);
+    for (let number = 1; number <= count - 2; number += 1) {
+      assert.deepEqual(await world.release(number), [number + 1, number + 2]);
+    }
+    assert.equal(work.listings - count, count - 2);
+    // A prefix such as `a/3` also matches a few later keys, such as `a/31`.
+    assert.ok(work.events <= 5 * count, `${work.events} events`);
+  });
+
+  it("wakes only the waiters directly after a waiter that leaves, and admits none of them", async () => {
+    const world = await contenders(Array(10).fill(2));
+    const { store } = world.user;
+    const places = await world.settle(lockPlaces(store, "a"));
+    const work = countWork(store);
+    await world.settle(store.delete(places[2]!.key));
+    await world.pass(300);
+    assert.equal(work.listings, 2);
+    assert.deepEqual(world.holders, [1, 2]);
+  });
+
+  it("notices an entry that is deleted just before the watches start", async () => {
+    const world = await contenders([2, 2]);
+    const { store } = world.user;
+    const watchPrefix = store.watchPrefix.bind(store);
+    store.watchPrefix = (prefix, options) => {
+      const watch = watchPrefix(prefix, options);
+      const ready = watch.ready.bind(watch);
+      watch.ready = () => world.locks.get(1)!.release().then(ready);
+      return watch;
+    };
+    await world.join([2]);
+    assert.ok(world.locks.has(3));
+  });
+
+  it("uses few watches for a large limit, and still notices each holder that leaves", async () => {
+    // More entries than one transaction can compare.
+    const limit = 130;
+    const world = await contenders(Array(limit).fill(limit));
+    const work = countWork(world.user.store);
+    await world.join([limit]);
+    assert.ok(work.watches <= 16, `${work.watches} watches`);
+    await world.join([limit, limit]);
+    for (const [released, number] of [1, 70, limit].entries()) {
+      const holders = await world.release(number);
+      assert.deepEqual([holders.length, holders.at(-1)], [limit, limit + released + 1]);
+    }
+  });
+});
 
 describe("a lock with a limit", () => {
   it("admits that many holders in order of arrival, whichever holder leaves", async () => {
