@@ -23,7 +23,6 @@
  */
 import { checkNumber } from "../../base/checks.ts";
 import { AbortedError, InvalidRequestError, RevisionCompactedError } from "../../base/errors.ts";
-import { TRANSACTION_STEPS_MAX } from "../../base/limits.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
 import type { KvEntry, KvItem } from "../../core/wire/messages/kv_messages.ts";
@@ -87,6 +86,9 @@ export interface LockPlace {
 export const LIMIT_SUFFIX = "/limit";
 
 const QUEUE_PAGE_KEYS_MAX = 1_000;
+
+/** The comparisons of one transaction. This is within the limit of the store. */
+const COMPARISONS_MAX = 128;
 
 /** The watches of one waiter. Without this bound, a large limit would use up those of the node. */
 const WAITER_WATCHES_MAX = 16;
@@ -435,8 +437,8 @@ async function areAllQueued(
   options: QueryOptions,
 ): Promise<boolean> {
   const conditions = entries.map(({ key, token }) => ({ key, createRevision: token }));
-  for (let start = 0; start < conditions.length; start += TRANSACTION_STEPS_MAX) {
-    const compare = conditions.slice(start, start + TRANSACTION_STEPS_MAX);
+  for (let start = 0; start < conditions.length; start += COMPARISONS_MAX) {
+    const compare = conditions.slice(start, start + COMPARISONS_MAX);
     const { succeeded } = await store.transaction({ compare }, options);
     if (!succeeded) return false;
   }

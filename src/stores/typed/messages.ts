@@ -163,24 +163,6 @@ export function encodeInvalid(problem: string): Uint8Array {
   return toJsonBytes({ invalid: problem });
 }
 
-const RESULT_START = new TextEncoder().encode('{"result":');
-
-/**
- * Returns the kind of failure that a response reports. Returns null for a result, and for another
- * machine's response, such as `{"error":false}`.
- */
-export function failureKindOf(bytes: Uint8Array): "error" | "invalid" | null {
-  // A result can be large, so it is not parsed.
-  if (RESULT_START.every((byte, at) => bytes[at] === byte)) return null;
-  const json = fromJsonBytes(bytes);
-  if (kindOf(json) !== "object" || Object.keys(json as object).length !== 1) return null;
-  const { error, invalid } = json as Record<string, unknown>;
-  if (typeof invalid === "string") return "invalid";
-  const { message, code } = Object(error);
-  const isError = typeof message === "string" && (code === null || typeof code === "string");
-  return isError ? "error" : null;
-}
-
 /**
  * Returns the result in a response, or throws its error.
  *

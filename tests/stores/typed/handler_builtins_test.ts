@@ -75,9 +75,8 @@ describe("the random functions of node:crypto", () => {
     const expected = resultOf(() => Math.random(), { format: 14 });
     const afterOthers = resultOf(() => {
       nodeCrypto.randomInt(10);
+      saved.randomInt(10);
       nodeCrypto.generateKeyPairSync("ed25519");
-      // Deno's module has always used the global crypto.
-      if (!("Deno" in globalThis)) saved.randomUUID();
       return Math.random();
     }, { format: 14 });
     assert.equal(afterOthers, expected);
@@ -162,7 +161,7 @@ describe("Intl.DateTimeFormat", () => {
 });
 
 describe("the newer methods of a stored Map and Set", () => {
-  it("give the results of plain JavaScript, in the same order", () => {
+  it("give the results of plain JavaScript, in the same order", async () => {
     const names = [
       ...["union", "intersection", "difference", "symmetricDifference"] as const,
       ...["isSubsetOf", "isSupersetOf", "isDisjointFrom"] as const,
@@ -173,7 +172,7 @@ describe("the newer methods of a stored Map and Set", () => {
         const result = mine![name](yours!);
         return result instanceof Set ? [...result] : result;
       }));
-    fc.assert(fc.property(sets, sets, (mine, yours) => {
+    await fc.assert(fc.property(sets, sets, (mine, yours) => {
       assert.equal(resultOf(results, { state: { mine, yours } }), results({ mine, yours }));
     }));
   });

@@ -23,7 +23,7 @@ const safeCalls = (): unknown => [Date.now(), new Date(), Math.random(), crypto.
 /** The log cannot supply these values. */
 const nodeRandom = () => randomFillSync(new Uint32Array(1))[0];
 let counter = 0;
-const UNSAFE_CALLS = { "node:crypto": nodeRandom, "a module variable": () => counter++ };
+const UNSAFE_CALLS = { "a saved Math.random": Math.random, "a module variable": () => counter++ };
 
 function releasesOf({ inHandler = safeCalls, inUpgrade = safeCalls, inSchema = safeCalls } = {}) {
   const order = z.object({

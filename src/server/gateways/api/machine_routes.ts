@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { failureKindOf } from "../../../stores/typed/messages.ts";
+import { failureKindOf } from "../../../core/wire/messages/typed_failure.ts";
 import {
   BYTES_MEDIA,
   bytesReply,

@@ -8,7 +8,7 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
 import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
-import { failureKindOf } from "../../../stores/typed/messages.ts";
+import { failureKindOf } from "../../../core/wire/messages/typed_failure.ts";
 import { type CommandContext, type CommandInput, declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";

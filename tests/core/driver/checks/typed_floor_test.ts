@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
-import { FORMAT_FLOOR } from "../../../../src/base/types.ts";
+import { FORMAT_FLOOR, FORMAT_MAX } from "../../../../src/base/types.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { DETECTION_MS, IDS, TypedWorld } from "../apply/typed_world.ts";
 
@@ -46,7 +46,7 @@ describe("a typed cluster in format 13", () => {
 
     await world.exec("member remove 3 --yes");
     await world.pass(STATE_HASH_INTERVAL_MS);
-    assert.equal(await formatOf(world), FORMAT_FLOOR);
+    assert.equal(await formatOf(world), FORMAT_MAX);
     for (const id of [1, 2, 4]) assert.deepEqual(await world.valuesAt(id), [1, 1]);
   });
 
