@@ -131,12 +131,12 @@ export class Proposals {
   }
 
   /**
-   * Removes at least one queued command, and up to about `bytesMax` bytes or `PROPOSALS_BATCH_MAX`
-   * commands. If not all fit, they are chosen round-robin across clients.
+   * Removes at least one queued command, and up to about `bytesMax` bytes or `countMax` commands.
+   * If not all fit, they are chosen round-robin across clients.
    */
-  takeWaiting(bytesMax: number): Proposal[] {
+  takeWaiting(bytesMax: number, countMax: number = PROPOSALS_BATCH_MAX): Proposal[] {
     assert(this.hasWaiting, "no proposal is waiting");
-    const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
+    const fits = this.waitingCount <= countMax && this.#waitingBytes <= bytesMax;
     if (fits && this.#waitingProposals.length === this.#waitingCount) {
       const all = this.#waitingProposals;
       this.#waitingProposals = [];
@@ -148,7 +148,7 @@ export class Proposals {
     this.#waitingProposals = [];
     const taken: Proposal[] = [];
     let bytes = 0;
-    while (this.#leftoverProposals.size > 0 && taken.length < PROPOSALS_BATCH_MAX) {
+    while (this.#leftoverProposals.size > 0 && taken.length < countMax) {
       const next = this.#leftoverProposals.peek().command.length;
       if (taken.length > 0 && bytes + next > bytesMax) break;
       bytes += next;
