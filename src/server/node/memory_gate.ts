@@ -6,6 +6,9 @@
  * fits one fixed budget. If the gauge has no room, every server first frees deleted data and collects
  * garbage. A leader that stays short transfers leadership, or else discards the history of the keys.
  *
+ * A refusal reports a full database only if the state has reached its own cap. If the buffers and
+ * the garbage of requests cause the shortage, it reports an overload, which clients retry.
+ *
  * Like the quota, this is checked before the log. A command in the log is always applied.
  *
  * @module
@@ -66,6 +69,8 @@ interface Measurement {
   /** How much the state can grow until it counts as a cause of a shortage. */
   readonly blamelessBytes: number;
   readonly isInLastReserve: boolean;
+  /** True if the state would have almost no room even in an idle process. */
+  readonly isStateAtCap: boolean;
 }
 
 export class MemoryGate {
@@ -123,7 +128,7 @@ export class MemoryGate {
     if (growth !== null) {
       // Garbage alone must not cause a refusal, so the first one does not wait for the collector.
       if (this.#fullBytes === null && !this.#fits(growth, idBytes)) this.update({ isUrgent: true });
-      if (!this.#fits(growth, idBytes)) return this.#refuse(reading, growth.bytes === 0);
+      if (!this.#fits(growth, idBytes)) return this.#refuse(latest, growth.bytes === 0);
       growth.reserve?.();
       this.#estimatedBytes += idBytes + (store.bytes() === null ? growth.bytes : 0);
     }
@@ -228,11 +233,14 @@ export class MemoryGate {
     return discard?.isUnderWay === true || this.#reclaim() > 0;
   }
 
-  #refuse(reading: MemoryReading, isCausedById: boolean): RefusedError | OverloadedError {
+  #refuse(
+    { reading, isStateAtCap }: Measurement,
+    isCausedById: boolean,
+  ): RefusedError | OverloadedError {
     const { store } = this.#deps;
     const message = "The write was not applied because the leader is close to its memory limit " +
       `of ${formatSize(reading.limitBytes)}`;
-    if (this.#makeRoom()) return new OverloadedError(`${message}; retry shortly`);
+    if (this.#makeRoom() || !isStateAtCap) return new OverloadedError(`${message}; retry shortly`);
     const stateBytes = store.bytes();
     const keys = stateBytes === null ? "" : `, and the keys need ${formatSize(stateBytes)}`;
     return new RefusedError(message, [`${formatSize(reading.usedBytes)} are in use${keys}`], {
@@ -254,10 +262,9 @@ export class MemoryGate {
     const spareBytes = spareMemoryBytes(own, LAST_RESERVE);
     const marginBytes = reserveBytes(limitBytes, STATE_MARGIN);
     const stateBytes = store.bytes() ?? ownBytes - this.#emptyBytes;
+    const idleBytes = this.#emptyBytes + stateBytes + WARM_UP_BYTES;
     // The gauge cannot tell the code from a typed state, so such a state leaves the usual margin.
-    const warmUpBytes = store.bytes() === null
-      ? marginBytes
-      : Math.max(0, this.#emptyBytes + stateBytes + WARM_UP_BYTES - usedBytes);
+    const warmUpBytes = store.bytes() === null ? marginBytes : Math.max(0, idleBytes - usedBytes);
     const roomBytes = Math.min(
       spareMemoryBytes(own, STATE_RESERVE),
       spareMemoryBytes(own, BUFFER_RESERVE) - warmUpBytes,
@@ -267,7 +274,10 @@ export class MemoryGate {
     this.#uncheckedBytes = roomBytes / REQUEST_COPIES;
     this.#collected.ownBytes = Math.min(this.#collected.ownBytes, ownBytes);
     const isInLastReserve = spareBytes <= 0;
-    return this.#latest = { reading, ownBytes, roomBytes, blamelessBytes, isInLastReserve };
+    const requestBytes = Math.max(0, usedBytes - idleBytes);
+    const isStateAtCap = roomBytes + requestBytes <= marginBytes;
+    this.#latest = { reading, ownBytes, roomBytes, blamelessBytes, isInLastReserve, isStateAtCap };
+    return this.#latest;
   }
 
   /** False for an idle node, however much memory other programs take. */

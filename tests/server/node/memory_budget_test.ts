@@ -149,6 +149,17 @@ describe("The keys of a leader at its memory limit", () => {
     assert.deepEqual(isAdmitted, [true, false]);
   });
 
+  it("are reported as full only at their own cap, and a shortage below it is an overload", () => {
+    const names = [80, 140].map((stateMib) => {
+      const { gate, use, propose, applyPending } = leaderOf(new KeyValueStore(), 256);
+      for (let at = 0; at < stateMib; at += 1) propose(encodeKvCommand(put(`${at}`, MIB)));
+      applyPending();
+      use(190);
+      return gate.refusal(encodeKvCommand(put("new", MIB)), 0)?.name;
+    });
+    assert.deepEqual(names, ["OverloadedError", "RefusedError"]);
+  });
+
   it("leave the memory free that a deletion of all keys would need", () => {
     const isAdmitted = [0, 20].map((deletionMib) => {
       const { store, use, propose } = fullKeyLeader();
