@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { KERNEL_UNSENT_BYTES_MAX } from "../../../limits.ts";
 import { loadFunction } from "../foreign.ts";
 
 /** POLLERR and POLLHUP, which `poll` reports without being asked for them. */
@@ -17,6 +18,32 @@ export function hasLostReader(descriptor: number): boolean {
   const pollfd = new Int16Array(4);
   new Int32Array(pollfd.buffer, 0, 1)[0] = descriptor;
   return poll(new Uint8Array(pollfd.buffer), 1, 0) > 0 && (pollfd[3]! & READER_GONE) !== 0;
+}
+
+/** The Linux values, on all supported architectures. */
+const IPPROTO_TCP = 6;
+const TCP_NOTSENT_LOWAT = 25;
+
+/** The undocumented members of a native listener. Deno has only the method, which calls `dup`. */
+export interface ListenerHandle {
+  readonly fd?: number;
+  fdForIpc?(): number;
+}
+
+/**
+ * Limits the unsent data that Linux queues for each connection of a listener, but not the data in
+ * flight. The rest stays in this process, where the memory budgets count it.
+ */
+export function limitUnsentBytes(listener: ListenerHandle | undefined): void {
+  if (globalThis.process.platform !== "linux") return;
+  // `int setsockopt(int fd, int level, int name, const void *value, socklen_t length)`
+  const setOption = loadFunction("setsockopt", ["i32", "i32", "i32", "bytes", "u32"]);
+  if (setOption === null) return;
+  const descriptor = listener?.fd ?? listener?.fdForIpc?.();
+  if (descriptor === undefined) return;
+  const value = new Uint8Array(Int32Array.of(KERNEL_UNSENT_BYTES_MAX).buffer);
+  setOption(descriptor, IPPROTO_TCP, TCP_NOTSENT_LOWAT, value, value.length);
+  if (descriptor !== listener?.fd) loadFunction("close", ["i32"])?.(descriptor);
 }
 
 /** The default mode of fallocate, which also extends the file size. */

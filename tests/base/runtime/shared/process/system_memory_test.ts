@@ -81,6 +81,10 @@ const CASES: readonly [name: string, membership: string, files: Files, expected:
     ...group(V2, 256, 40),
     [`${V2}/memory.stat`]: `anon ${40 * MIB}\nshmem ${90 * MIB}\nshmem_thp ${MIB}\n`,
   }, [256, 130]],
+  ["socket buffers in version 2", "0::/\n", {
+    ...group(V2, 256, 40),
+    [`${V2}/memory.stat`]: `anon ${40 * MIB}\nsock ${70 * MIB}\n`,
+  }, [256, 110]],
   ["memory.high if it is lower", "0::/\n", {
     ...group(V2, 256, 40),
     [`${V2}/memory.high`]: `${128 * MIB}\n`,
