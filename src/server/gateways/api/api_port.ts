@@ -80,7 +80,7 @@ export class ApiPort implements Gateway {
       machine: sqlRoutes !== null ? "sql" : store === null ? "custom" : "keyValue",
       sqlRoutes: sqlRoutes && this.#transactions.observe(withOrigin(sqlRoutes, origin)),
       clusterId,
-      forwarders: new Forwarders(host.runtime, requests, host.port.connections)
+      forwarders: new Forwarders(host.runtime, requests, host.port)
         .withLinger(host.port.certificate),
       commandIds: new RequestIds(host.runtime.random),
       tokens: this.#acceptsTokens ? this.#tokenVerifier(host) : null,

@@ -38,10 +38,10 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import { MemoryBudgets, queueBytesFor } from "../../../base/runtime/memory_budgets.ts";
+import { NO_BUDGETS, queueBytesFor } from "../../../base/runtime/memory_budgets.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
-import type { ConnectionLimits } from "../port/connection_limits.ts";
+import type { Port } from "../port/port.ts";
 import type { NodeCertificate } from "../port/node_certificate.ts";
 import { readOrForward } from "./read_or_forward.ts";
 
@@ -87,12 +87,13 @@ export type LeaderRequests = Pick<
   "proposeTo" | "call" | "changeMembership" | "transferLeadership"
 >;
 
-type OutboundLimit = Pick<ConnectionLimits, "reserveOutbound" | "releaseOutbound">;
+type PortLimits = Partial<Pick<Port, "connections" | "memory">>;
 
 interface ForwarderOptions {
   readonly runtime: Runtime;
   readonly node: Requests;
-  readonly limit?: OutboundLimit | undefined;
+  /** The port whose limits apply. Default: no limits. */
+  readonly port?: PortLimits | undefined;
   /** The node that must run all requests. Default: the leader, or this node for a read. */
   readonly target?: LeaderLink["leader"];
   /** True for the node's own requests, which no revocation can affect. Default: false. */
@@ -102,7 +103,6 @@ interface ForwarderOptions {
 /** Handles requests locally if this node is the leader or knows no leader. */
 export class Forwarder implements LeaderRequests {
   readonly #options: ForwarderOptions;
-  readonly #budgets: MemoryBudgets;
   /** Null for anonymous clients. */
   readonly #caller: Caller | null;
   #leaderLink: LeaderLink | null = null;
@@ -113,7 +113,6 @@ export class Forwarder implements LeaderRequests {
 
   constructor(options: ForwarderOptions, caller: Caller | null) {
     this.#options = options;
-    this.#budgets = new MemoryBudgets(options.runtime.clock, options.runtime.memory);
     this.#caller = caller;
   }
 
@@ -209,7 +208,7 @@ export class Forwarder implements LeaderRequests {
       } else if (!connection.isClosed && !connection.isIdleTooLong) return link;
     }
     if (link !== null) closeIfIdle(link);
-    const isAllowed = this.#options.limit?.reserveOutbound() ?? true;
+    const isAllowed = this.#options.port?.connections?.reserveOutbound() ?? true;
     return this.#leaderLink = isAllowed ? this.#connect({ id, address }) : null;
   }
 
@@ -242,7 +241,7 @@ export class Forwarder implements LeaderRequests {
         connectionClosed: ({ kind }) => {
           timer.clear();
           this.#connections.delete(connection);
-          this.#options.limit?.releaseOutbound();
+          this.#options.port?.connections?.releaseOutbound();
           if (kind === "denied") link.refusedAtMs = this.#options.runtime.clock.nowMs();
         },
       },
@@ -292,7 +291,8 @@ export class Forwarder implements LeaderRequests {
       failed: (failure) => done(failureError(link.leader, failure)),
     };
     const memoryBytes = queueBytesFor(bytes, link.pendingCount, this.#heldBytes);
-    const isFull = !this.#budgets.fits("forwarded", memoryBytes) ||
+    const budgets = this.#options.port?.memory?.budgets ?? NO_BUDGETS;
+    const isFull = !budgets.fits("forwarded", memoryBytes) ||
       (this.#heldBytes > 0 && this.#heldBytes + bytes > PROPOSALS_WAITING_BYTES_MAX);
     this.#heldBytes += bytes;
     link.pendingCount += 1;
@@ -317,8 +317,8 @@ export class Forwarders {
   #mayLinger = false;
   #unsubscribe: (() => void) | undefined;
 
-  constructor(runtime: Runtime, node: Requests, limit?: OutboundLimit) {
-    this.#options = { runtime, node, limit };
+  constructor(runtime: Runtime, node: Requests, port?: PortLimits) {
+    this.#options = { runtime, node, port };
   }
 
   /** Keeps idle forwarders for `LINGER_MS`, but not past a change of the revocations or the CAs. */

@@ -166,6 +166,7 @@ function commonOptions(
     logger,
     monitor,
     leaveOnStop: values.leaveOnStop,
+    ownsProcess: true,
     commandLine: {
       ...commandLineOf(values, context.resolvedWith(startSettings)),
       tlsFlags: flagsOfTls(tlsFilesOf(context.globals) ?? {}, context.host.files),
