@@ -469,6 +469,9 @@ class CoreRun {
     if (gone.length === 0) return;
     const node = this.#prng.pick(gone);
     this.#pending.delete(node);
+    if (node.isUp) this.cluster.crash(node.id);
+    // A crash can undo a truncation, and so restore an uncommitted configuration that lists the node.
+    if (this.cluster.isNeeded(node)) return;
     this.cluster.startEmpty(node.id);
     this.#replacements += 1;
   }

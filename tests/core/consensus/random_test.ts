@@ -34,6 +34,10 @@ describe("consensus", () => {
     assert.ok(runCores(drawCorePlan(34200392)).readsServed > 0);
   });
 
+  it("keeps a removed node whose crash restores a configuration that lists it", () => {
+    assert.ok(runCores(drawCorePlan(731686)).readsServed > 0);
+  });
+
   it("stays safe with spares and with members that suspend their votes", () => {
     for (const seed of seedsFor({ whole: 1_000, slice: 10 })) {
       runCores({ ...drawCorePlan(seed), members: true, spares: true });
