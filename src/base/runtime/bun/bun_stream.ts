@@ -14,6 +14,7 @@ import {
   acceptedConnections,
   watchForStall,
 } from "../shared/network/stalled_connections.ts";
+import { liftUnsentLimit } from "../shared/process/system_calls.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {
@@ -104,6 +105,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
     // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
     this.#socket.resume();
+    if (this.#acceptedConnection !== null && this.#writeQueue.length > 0) {
+      liftUnsentLimit(this.#socket);
+      this.drained();
+    }
     this.#startLingerTimer();
     this.#sendFinAfterFlush();
   }
@@ -237,6 +242,7 @@ export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHand
 export interface BunSocket {
   /** The receiver of this socket's events. */
   data: BunSocketEvents;
+  readonly fd?: number;
   readonly localAddress: string | undefined;
   readonly localPort: number;
   /** The remote address and port are undefined after a reset. */

@@ -26,6 +26,7 @@ import {
   acceptedConnections,
   watchForStall,
 } from "./stalled_connections.ts";
+import { liftUnsentLimit, type SocketHandle } from "../process/system_calls.ts";
 import { networkError } from "../system_error.ts";
 
 export interface ConnectingSocket {
@@ -141,6 +142,9 @@ export class SocketStream implements ByteStream {
     // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
     this.#socket.resume();
+    if (this.#acceptedConnection !== null && this.#socket.writableLength > 0) {
+      liftUnsentLimit((this.#socket as { _handle?: SocketHandle })._handle);
+    }
     this.#startLingerTimer();
     this.#socket.end();
   }

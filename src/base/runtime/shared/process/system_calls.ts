@@ -23,9 +23,10 @@ export function hasLostReader(descriptor: number): boolean {
 /** The Linux values, on all supported architectures. */
 const IPPROTO_TCP = 6;
 const TCP_NOTSENT_LOWAT = 25;
+const SYSTEM_DEFAULT = 0;
 
-/** The undocumented members of a native listener. Deno has only the method, which calls `dup`. */
-export interface ListenerHandle {
+/** The undocumented members of a native socket. Deno has only the method, which calls `dup`. */
+export interface SocketHandle {
   readonly fd?: number;
   fdForIpc?(): number;
 }
@@ -34,16 +35,25 @@ export interface ListenerHandle {
  * Limits the unsent data that Linux queues for each connection of a listener, but not the data in
  * flight. The rest stays in this process, where the memory budgets count it.
  */
-export function limitUnsentBytes(listener: ListenerHandle | undefined): void {
+export function limitUnsentBytes(listener: SocketHandle | undefined): void {
+  setUnsentBytesMax(listener, KERNEL_UNSENT_BYTES_MAX);
+}
+
+/** Call this for a closing connection. The kernel can then deliver its data after the process ends. */
+export function liftUnsentLimit(connection: SocketHandle | undefined): void {
+  setUnsentBytesMax(connection, SYSTEM_DEFAULT);
+}
+
+function setUnsentBytesMax(socket: SocketHandle | undefined, bytes: number): void {
   if (globalThis.process.platform !== "linux") return;
   // `int setsockopt(int fd, int level, int name, const void *value, socklen_t length)`
   const setOption = loadFunction("setsockopt", ["i32", "i32", "i32", "bytes", "u32"]);
   if (setOption === null) return;
-  const descriptor = listener?.fd ?? listener?.fdForIpc?.();
-  if (descriptor === undefined) return;
-  const value = new Uint8Array(Int32Array.of(KERNEL_UNSENT_BYTES_MAX).buffer);
+  const descriptor = socket?.fd ?? socket?.fdForIpc?.();
+  if (descriptor === undefined || descriptor < 0) return;
+  const value = new Uint8Array(Int32Array.of(bytes).buffer);
   setOption(descriptor, IPPROTO_TCP, TCP_NOTSENT_LOWAT, value, value.length);
-  if (descriptor !== listener?.fd) loadFunction("close", ["i32"])?.(descriptor);
+  if (descriptor !== socket?.fd) loadFunction("close", ["i32"])?.(descriptor);
 }
 
 /** The default mode of fallocate, which also extends the file size. */
