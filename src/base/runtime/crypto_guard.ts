@@ -80,6 +80,6 @@ export function guardCryptoModule(isGuarded: () => boolean): void {
   guard(nodeCrypto.Sign.prototype, "sign", ([key]) => signsDeterministically(key));
   guard(nodeCrypto.ECDH.prototype, "generateKeys");
   // The encryption of a private key uses a random salt.
-  guard(privateKeyPrototype(), "export", ([options]) => Object(options).cipher === undefined);
+  guard(privateKeyPrototype(), "export", ([options]) => !Object(options).cipher);
   nodeModule.syncBuiltinESMExports();
 }

@@ -94,6 +94,8 @@ export const TICK: Input = {
 interface TickTimerOptions {
   readonly clock: Clock;
   readonly gate: Pick<CommandGate, "nextDeadlineMs">;
+  /** True while an entry would have to wait for a running sync. Default: never. */
+  readonly isSyncing?: () => boolean;
 }
 
 export class TickTimer {
@@ -158,7 +160,9 @@ export class TickTimer {
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && this.#tickDueMs(deadlineMs) <= this.#logTime.now()) {
       this.#lastTickMs = this.#options.clock.nowMs();
-      this.#driver.push(TICK);
+      // Before the deadline, a tick is not worth a further sync ahead of the next command.
+      const isOverdue = deadlineMs <= this.#logTime.now();
+      if (isOverdue || !this.#options.isSyncing?.()) this.#driver.push(TICK);
     }
     this.reschedule();
   }

@@ -32,7 +32,9 @@ export class BacklogLimiter {
   #isHoldingProposals = false;
   /** The shortest observed time from appending a command to applying it. */
   #minCommitLatencyMs = 0;
-  #timedEntry: { readonly index: Index; readonly atMs: number } | null = null;
+  /** The latest such time, without the time that was spent on applying. */
+  #commitLatencyMs = 0;
+  #timedEntry: (Progress & { readonly atMs: number }) | null = null;
   #period: { readonly startIndex: Index; applyMs: number } = { startIndex: 0, applyMs: 0 };
   /** The total apply time at the last call of `applied`. */
   #lastApplyMs = 0;
@@ -55,7 +57,7 @@ export class BacklogLimiter {
   }
 
   onAppended(index: Index): void {
-    this.#timedEntry ??= { index, atMs: this.#clock.nowMs() };
+    this.#timedEntry ??= { index, applyMs: this.#lastApplyMs, atMs: this.#clock.nowMs() };
   }
 
   /** Returns true if held commands can now proceed. */
@@ -63,6 +65,7 @@ export class BacklogLimiter {
     this.#measureSpeed(index, applyMs);
     if (this.#timedEntry !== null && index >= this.#timedEntry.index) {
       const tookMs = this.#clock.nowMs() - this.#timedEntry.atMs;
+      this.#commitLatencyMs = Math.max(0, tookMs - (applyMs - this.#timedEntry.applyMs));
       this.#timedEntry = null;
       this.commitTimings.count += 1;
       this.commitTimings.totalMs += tookMs;
@@ -80,6 +83,7 @@ export class BacklogLimiter {
   roleChanged(): boolean {
     this.#timedEntry = null;
     this.#minCommitLatencyMs = 0;
+    this.#commitLatencyMs = 0;
     return this.#isHoldingProposals;
   }
 
@@ -98,7 +102,7 @@ export class BacklogLimiter {
 
   /** Enough commands to keep the state machine busy during one commit, and for one more period. */
   get #affordableCount(): number {
-    const periods = 1 + this.#minCommitLatencyMs / BACKLOG_APPLY_MS;
+    const periods = 1 + this.#commitLatencyMs / BACKLOG_APPLY_MS;
     return periods * Math.max(1, this.#entriesPerPeriod);
   }
 

@@ -29,12 +29,16 @@ describe("BacklogLimiter", () => {
     assert.equal(limiter.shouldHoldProposals(true), true);
   });
 
-  it("adds the commands that the state machine applies during one commit", () => {
+  it("adds the commands that the state machine applies during the latest commit", () => {
     const { state, limiter, apply } = setUp();
-    limiter.onAppended(1);
-    state.nowMs = 200;
-    apply(40, 5);
-    assert.equal(limiter.batchCountMax, 60);
+    const limits = [0, 200, 0].map((latencyMs) => {
+      limiter.onAppended(state.index + 40);
+      // The time for applying the backlog is no latency, or the backlog would sustain itself.
+      state.nowMs += latencyMs + 40 * 5;
+      apply(40, 5);
+      return limiter.batchCountMax;
+    });
+    assert.deepEqual(limits, [20, 60, 20]);
   });
 
   it("admits a command whatever it costs", () => {
