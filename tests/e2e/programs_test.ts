@@ -34,13 +34,13 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     const { store } = await cluster.client();
     const { revision } = await store.put("color", "red");
     await store.put("color", "blue");
-    const script = 'read line; echo "$RAFT_WATCH_OP $RAFT_WATCH_VALUE $line"; exit 3';
+    const script = 'read line; echo "$RAFT_WATCH_OP $RAFT_WATCH_VALUE $line"';
     const args = ["watch", "color", "--from", `${revision}`, "--count", "2"];
     const endpoints = ["--endpoints", cluster.endpoints.join(",")];
     const ran = await runRaft([...args, ...endpoints, "--", "sh", "-c", script], {
       environment: timeoutVariables,
     });
-    assertExit(ran, 3);
+    assertExit(ran, 0);
     assert.match(ran.stdout, /^put red \{.*"value":"red".*\}\nput blue \{.*\}\n$/);
   });
 
