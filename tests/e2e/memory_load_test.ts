@@ -13,7 +13,7 @@ import { fileURLToPath } from "node:url";
 import { acquireLock, KeyValueClient, type RaftClient, RaftError } from "../../mod.ts";
 import { sqlFetch } from "../../src/server/sql/mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
-import { IS_FULL_RUN, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
+import { IS_FULL_RUN, IS_LONG, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import {
@@ -44,7 +44,7 @@ const BURST_BYTES_MAX = 300_000_000;
 const UPLOADS = /write|grow|values/i;
 
 /** The long load uses the default TTL. The short load shares the machine with many other tests. */
-const LOCK_OPTIONS = IS_FULL_RUN ? {} : { ttlMs: 60_000 };
+const LOCK_OPTIONS = IS_LONG ? {} : { ttlMs: 60_000 };
 
 /** The codes of errors that no load may cause. */
 const FAULTS = ["internal", "invalid_request", "protocol", "bad_data", "denied"];

@@ -22,7 +22,8 @@ export const IS_FULL_RUN: boolean = SLICE === null;
 
 const ROUND = Number(process.env["TEST_ROUND"] ?? 0);
 
-const IS_LONG = process.env["TEST_LONG"] === "1";
+/** True only in `npm run test:long`. */
+export const IS_LONG: boolean = process.env["TEST_LONG"] === "1";
 
 const [SHARD = 0, SHARDS = 1] = process.env["TEST_SHARD"]?.split("/").map(Number) ?? [];
 
