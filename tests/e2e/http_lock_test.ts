@@ -159,7 +159,7 @@ with Lock(cluster, "job", ttl=20) as lock:
     paused = now()
     while lock._valid_until < paused + lock.ttl:
         assert lock.held()
-        time.sleep(0.05)
+        time.sleep(0.05)  # The example has no event for a renewal, so this loop polls.
     assert lock.put("last", "after a renewal")
 `);
     try {

@@ -61,8 +61,10 @@ for (const mode of ["latest", "restart"]) {
         const watch = world.start(`watch --prefix p/ ${condition} ${tail}`);
         await finishRuns(world);
         await putAll(world, ["p/a", "p/b", "p/c"], "new");
-        (await run(world, 2)).end(0);
-        assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [0, 2]);
+        // In latest mode, a failed run would be repeated.
+        const exit = mode === "restart" ? 7 : 0;
+        (await run(world, 2)).end(exit);
+        assert.deepEqual([(await world.outcome(watch)).exit, world.programs.length], [exit, 2]);
       }
     });
   });
