@@ -3,6 +3,7 @@
  * acknowledged values must survive, and the previous code alone must restore health.
  */
 import assert from "node:assert/strict";
+import { RefusedError } from "../../../src/base/errors.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
 import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
@@ -17,6 +18,14 @@ import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
 export const DEPLOYMENTS = ["rolling", "rollback", "together", "alone", "live"] as const;
 
 const EDITED = typedMachine(() => 2);
+
+/** Checks that the leader refuses a command, because its only peer is stuck at a hash. */
+function assertRefused(command: Promise<void>): Promise<void> {
+  return assert.rejects(
+    command,
+    (error) => error instanceof RefusedError && error.reasonCode === "node_stuck",
+  );
+}
 
 export async function runWitnessEdit(
   seed: number,
@@ -36,8 +45,16 @@ export async function runWitnessEdit(
   await world.command("count");
   if (deployment === "live") await world.deployAll(EDITED, [first]);
   const isAlone = deployment === "together" || deployment === "alone";
-  const acknowledged = Array.from({ length: prng.range(1, 3) }, () => 1);
-  for (const _ of acknowledged) await world.command("store");
+  const acknowledged: number[] = [];
+  for (let left = prng.range(1, 3); left > 0; left -= 1) {
+    const isPeerStuck = deployment === "live" && acknowledged.length > 0;
+    if (isPeerStuck) {
+      await assertRefused(world.command("store"));
+    } else {
+      await world.command("store");
+      acknowledged.push(1);
+    }
+  }
 
   const assertNoOtherValues = async (): Promise<void> => {
     for (const id of [first, second]) {
@@ -47,7 +64,7 @@ export async function runWitnessEdit(
   };
   if (isAlone) crash(second);
   if (deployment !== "live") await world.deployAll(EDITED, [first]);
-  if (!isAlone && prng.chance(0.5)) await world.command("count");
+  if (!isAlone && prng.chance(0.5)) await assertRefused(world.command("count"));
   await assertNoOtherValues();
   if (deployment !== "rollback" && deployment !== "alone") {
     for (const id of [second, prng.pick([1, 2, 3])]) {
