@@ -298,7 +298,8 @@ class LockAttempt {
    */
   #isFromOtherContainer({ bootId, pidNamespace }: LockRecord): boolean {
     const { identity } = this.#contender;
-    return !areKnownToDiffer(bootId, identity.bootId) && pidNamespace !== identity.pidNamespace;
+    const isOwnNamespace = pidNamespace !== null && pidNamespace === identity.pidNamespace;
+    return !areKnownToDiffer(bootId, identity.bootId) && !isOwnNamespace;
   }
 
   /** Returns null if another process created the same or a higher generation. */

@@ -1,7 +1,7 @@
 /** Tests the data directory lock with competing processes and with stale lock files. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
+import * as fs from "node:fs";
 import { mkdir, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
@@ -13,7 +13,10 @@ import {
   type FileSystem,
   LockedError,
 } from "../../../../../src/base/runtime/runtime.ts";
-import { acquireFileLock } from "../../../../../src/base/runtime/shared/files/file_lock.ts";
+import {
+  acquireFileLock,
+  takeFileLock,
+} from "../../../../../src/base/runtime/shared/files/file_lock.ts";
 import type { KernelLock } from "../../../../../src/base/runtime/shared/files/kernel_lock.ts";
 import { newPipeName } from "../../../../../src/base/runtime/shared/files/lock_pipe.ts";
 import {
@@ -22,6 +25,7 @@ import {
   ownIdentity,
   parseLockRecord,
 } from "../../../../../src/base/runtime/shared/files/lock_record.ts";
+import { createFileSync } from "../../../../../src/base/runtime/shared/files/owned_folder.ts";
 import { runtimeCommand } from "../../../../kit/runtime_command.ts";
 import { needsLinux } from "../../../../kit/tools.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
@@ -172,6 +176,24 @@ test(
   },
 );
 
+test("lock is refused if neither the holder nor the contender can read its ids", async () => {
+  await withLockPath(async (_files, path) => {
+    const identity = { pid: 1, startTime: "1", bootId: null, pidNamespace: null };
+    const contender = {
+      identity,
+      kernelLock: null,
+      files: { ...fs, createFileSync },
+      // The holder's pid means nothing in this container.
+      isAlive: () => false,
+      holdSocket: () => () => {},
+      closedSocket: null,
+    };
+    const holder = takeFileLock(path, contender);
+    assert.throws(() => takeFileLock(path, contender), LockedError);
+    holder.release();
+  });
+});
+
 test("lock is refused while a holder without a kernel lock is alive", async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({}));
@@ -236,7 +258,7 @@ test("lock fails and removes its own lock file if another process creates a high
     const kernelLock: KernelLock = {
       hold() {
         holds += 1;
-        writeFileSync(`${path}.6`, record({}));
+        fs.writeFileSync(`${path}.6`, record({}));
         return null;
       },
       isHeld: () => false,
@@ -258,7 +280,7 @@ test(
         const holder = await acquireFileLock(path, null);
         const held = parseLockRecord(await readFile(`${path}.1`, "utf8"))!;
         assert.match(held.socket ?? "", /^LOCK[.]socket-/);
-        assert.ok(existsSync(join(path, "..", held.socket!)));
+        assert.ok(fs.existsSync(join(path, "..", held.socket!)));
         // Make the holder appear to be in another container, where its pid cannot be checked.
         const text = record({
           pid: 1,
