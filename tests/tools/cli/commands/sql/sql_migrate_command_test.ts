@@ -58,6 +58,12 @@ describe("raft sql migrate", () => {
     assert.equal(await bench.sql("SELECT a FROM n"), "11\n");
   });
 
+  testMigrate("orders by the number alone, and accepts any name of a folder", async (migrate) => {
+    const names = ["1_init", "1_1_fix", "1_10", "2_thumbs_down"];
+    const files = Object.fromEntries(names.map((name) => [`${name}/migration.sql`, DOUBLE]));
+    assert.deepEqual(await migrate(files, "--dry-run"), { pending: names });
+  });
+
   testMigrate("prints nothing but the pending files with --quiet", async (_, bench) => {
     const folder = folderOf(bench, START);
     assert.equal(await bench.sql("migrate", folder, "-q", "--dry-run"), "1_start\n");
