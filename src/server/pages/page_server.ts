@@ -167,8 +167,10 @@ export async function servePages(
   return {
     port: listener.port,
     close() {
+      // After this, the kernel accepts more of each pending response.
+      const closing = listener.close();
       for (const connection of connections) connection.cut();
-      return listener.close();
+      return closing;
     },
   };
 }

@@ -31,6 +31,8 @@ it("the kernel queues little data for a client that does not read", { skip }, as
   try {
     const { stream } = new StreamRecorder(await accepted.promise);
     stream.write(new Uint8Array(RESPONSE_BYTES));
+    // An HTTP server closes the connection if the client does not keep it alive.
+    stream.close();
     await once(client, "readable");
     const queuedBytes = await sendQueueBytes(listener.port);
     assert.ok(queuedBytes <= QUEUE_BYTES_MAX, `${queuedBytes} bytes`);

@@ -99,16 +99,17 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (!this.#isClosing) this.#socket.resume();
   }
 
+  liftUnsentLimit(): void {
+    liftUnsentLimit(this.#socket);
+    if (this.#writeQueue.length > 0) this.drained();
+  }
+
   close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
     this.#socket.resume();
-    if (this.#acceptedConnection !== null && this.#writeQueue.length > 0) {
-      liftUnsentLimit(this.#socket);
-      this.drained();
-    }
     this.#startLingerTimer();
     this.#sendFinAfterFlush();
   }

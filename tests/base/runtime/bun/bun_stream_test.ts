@@ -31,8 +31,8 @@ async function readLate(own: TlsOptions | null): Promise<number> {
       const data = (): void => {
         stream.write(new Uint8Array(REPLY_BYTES));
         stream.close();
-        // A stopping node does this to its closing connections.
-        stream.destroy();
+        // A stopping node closes its listener, and then destroys its closing connections.
+        void listener.close().then(() => stream.destroy());
       };
       stream.start({ data, closed });
     },
@@ -41,7 +41,6 @@ async function readLate(own: TlsOptions | null): Promise<number> {
   const socket = own === null ? net.connect(to) : tls.connect({ ...to, ca: own.ca });
   socket.write("?");
   await isClosed;
-  await listener.close();
   let bytes = 0;
   socket.on("data", (chunk) => bytes += chunk.length);
   await once(socket, "end");

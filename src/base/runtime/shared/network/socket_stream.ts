@@ -136,15 +136,18 @@ export class SocketStream implements ByteStream {
     if (!this.#isClosing && this.#handler !== null) this.#socket.resume();
   }
 
+  liftUnsentLimit(): void {
+    // The handle of a TLS socket wraps that of its TCP socket.
+    const { _handle } = this.#socket as { _handle?: SocketHandle & { _parent?: SocketHandle } };
+    liftUnsentLimit(_handle?._parent ?? _handle);
+  }
+
   close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
     this.#socket.resume();
-    if (this.#acceptedConnection !== null && this.#socket.writableLength > 0) {
-      liftUnsentLimit((this.#socket as { _handle?: SocketHandle })._handle);
-    }
     this.#startLingerTimer();
     this.#socket.end();
   }

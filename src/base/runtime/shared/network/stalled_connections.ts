@@ -39,6 +39,7 @@ export interface AcceptedConnection {
   readonly unsentBytes: number;
   /** If true, the watchdog closes the connection after the peer has acknowledged all data. */
   isClosing: boolean;
+  liftUnsentLimit(): void;
   destroy(): void;
 }
 
@@ -72,6 +73,16 @@ export class StalledConnections {
     if (this.#connections.size > 0 || this.#timer === null) return;
     clearInterval(this.#timer);
     this.#timer = null;
+  }
+
+  /**
+   * Call this when a listener closes. The process may end soon, and the kernel can then deliver
+   * only the data that it has accepted.
+   */
+  liftUnsentLimits(localPort: number): void {
+    for (const connection of this.#connections) {
+      if (connection.localPort === localPort) connection.liftUnsentLimit();
+    }
   }
 
   /** Closes the connections that have been stalled for too long, and returns their number. */
@@ -115,10 +126,11 @@ export const acceptedConnections = new StalledConnections();
  */
 export function watchForStall(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
-  stream: Pick<ByteStream, "writeBufferedBytes" | "destroy">,
+  stream: Pick<ByteStream, "writeBufferedBytes" | "destroy"> & { liftUnsentLimit(): void },
 ): AcceptedConnection {
   const { localPort = 0, remoteAddress = "", remotePort = 0 } = socket;
   const connection: AcceptedConnection = {
+    liftUnsentLimit: () => stream.liftUnsentLimit(),
     destroy: () => stream.destroy(),
     isClosing: false,
     localPort,

@@ -39,7 +39,7 @@ export function limitUnsentBytes(listener: SocketHandle | undefined): void {
   setUnsentBytesMax(listener, KERNEL_UNSENT_BYTES_MAX);
 }
 
-/** Call this for a closing connection. The kernel can then deliver its data after the process ends. */
+/** Lets the kernel fill the whole send buffer of a connection. */
 export function liftUnsentLimit(connection: SocketHandle | undefined): void {
   setUnsentBytesMax(connection, SYSTEM_DEFAULT);
 }

@@ -44,6 +44,7 @@ function connection(
     unsentBytes: 0,
     isClosing: false,
     ended: false,
+    liftUnsentLimit() {},
     destroy() {
       this.ended = true;
     },
