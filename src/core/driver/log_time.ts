@@ -94,8 +94,6 @@ export const TICK: Input = {
 interface TickTimerOptions {
   readonly clock: Clock;
   readonly gate: Pick<CommandGate, "nextDeadlineMs">;
-  /** True while an entry would have to wait for a running sync. Default: never. */
-  readonly isSyncing?: () => boolean;
 }
 
 export class TickTimer {
@@ -160,9 +158,7 @@ export class TickTimer {
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && this.#tickDueMs(deadlineMs) <= this.#logTime.now()) {
       this.#lastTickMs = this.#options.clock.nowMs();
-      // Before the deadline, a tick is not worth a further sync ahead of the next command.
-      const isOverdue = deadlineMs <= this.#logTime.now();
-      if (isOverdue || !this.#options.isSyncing?.()) this.#driver.push(TICK);
+      this.#driver.push(TICK);
     }
     this.reschedule();
   }

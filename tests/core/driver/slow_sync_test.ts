@@ -21,6 +21,10 @@ describe("a command beside a lease, on disks with slow syncs", () => {
       await world.until(() => world.cluster.hasFormed && world.cluster.leader !== null);
       const store = new KeyValueClient(world.cluster.leader!.running!.raft);
       const { id } = await world.settle(store.grantLease(10_000));
+      // The ticks for an expired lease are overdue until the first of them is applied.
+      for (let count = 0; count < 4; count += 1) {
+        await world.settle(store.grantLease(prng.range(1_000, 30_000)));
+      }
       const syncMs = prng.range(1_100, 2_000);
       for (const { machine: { disk } } of world.cluster.nodes) {
         disk.faults.syncLatency = { minMs: syncMs, typicalMs: syncMs, tailChance: 0, tailMs: 0 };

@@ -32,9 +32,12 @@ export class BacklogLimiter {
   #isHoldingProposals = false;
   /** The shortest observed time from appending a command to applying it. */
   #minCommitLatencyMs = 0;
-  /** The latest such time, without the time that was spent on applying. */
-  #commitLatencyMs = 0;
-  #timedEntry: (Progress & { readonly atMs: number }) | null = null;
+  /**
+   * The last two times from appending a command to committing it. They exclude the wait behind the
+   * backlog, which would otherwise sustain itself.
+   */
+  #commitMs = { previous: 0, latest: 0 };
+  #timedEntry: { readonly index: Index; readonly atMs: number; isCommitted: boolean } | null = null;
   #period: { readonly startIndex: Index; applyMs: number } = { startIndex: 0, applyMs: 0 };
   /** The total apply time at the last call of `applied`. */
   #lastApplyMs = 0;
@@ -57,7 +60,14 @@ export class BacklogLimiter {
   }
 
   onAppended(index: Index): void {
-    this.#timedEntry ??= { index, applyMs: this.#lastApplyMs, atMs: this.#clock.nowMs() };
+    this.#timedEntry ??= { index, atMs: this.#clock.nowMs(), isCommitted: false };
+  }
+
+  onCommitted(index: Index): void {
+    const timed = this.#timedEntry;
+    if (timed === null || timed.isCommitted || index < timed.index) return;
+    timed.isCommitted = true;
+    this.#commitMs = { previous: this.#commitMs.latest, latest: this.#clock.nowMs() - timed.atMs };
   }
 
   /** Returns true if held commands can now proceed. */
@@ -65,7 +75,6 @@ export class BacklogLimiter {
     this.#measureSpeed(index, applyMs);
     if (this.#timedEntry !== null && index >= this.#timedEntry.index) {
       const tookMs = this.#clock.nowMs() - this.#timedEntry.atMs;
-      this.#commitLatencyMs = Math.max(0, tookMs - (applyMs - this.#timedEntry.applyMs));
       this.#timedEntry = null;
       this.commitTimings.count += 1;
       this.commitTimings.totalMs += tookMs;
@@ -83,7 +92,7 @@ export class BacklogLimiter {
   roleChanged(): boolean {
     this.#timedEntry = null;
     this.#minCommitLatencyMs = 0;
-    this.#commitLatencyMs = 0;
+    this.#commitMs = { previous: 0, latest: 0 };
     return this.#isHoldingProposals;
   }
 
@@ -102,7 +111,9 @@ export class BacklogLimiter {
 
   /** Enough commands to keep the state machine busy during one commit, and for one more period. */
   get #affordableCount(): number {
-    const periods = 1 + this.#commitLatencyMs / BACKLOG_APPLY_MS;
+    // One long commit may only be a pause of the process.
+    const latencyMs = Math.min(this.#commitMs.previous, this.#commitMs.latest);
+    const periods = 1 + latencyMs / BACKLOG_APPLY_MS;
     return periods * Math.max(1, this.#entriesPerPeriod);
   }
 

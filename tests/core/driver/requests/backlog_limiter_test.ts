@@ -29,16 +29,19 @@ describe("BacklogLimiter", () => {
     assert.equal(limiter.shouldHoldProposals(true), true);
   });
 
-  it("adds the commands that the state machine applies during the latest commit", () => {
+  it("adds the commands that the state machine applies during a commit", () => {
     const { state, limiter, apply } = setUp();
-    const limits = [0, 200, 0].map((latencyMs) => {
+    const limits = [0, 3_000, 0, 200, 200, 0].map((latencyMs) => {
       limiter.onAppended(state.index + 40);
-      // The time for applying the backlog is no latency, or the backlog would sustain itself.
-      state.nowMs += latencyMs + 40 * 5;
+      state.nowMs += latencyMs;
+      limiter.onCommitted(state.index + 40);
+      // The wait behind the backlog is no latency, or the backlog would sustain itself.
+      state.nowMs += 1_000;
       apply(40, 5);
       return limiter.batchCountMax;
     });
-    assert.deepEqual(limits, [20, 60, 20]);
+    // A single long commit may be a pause of the process.
+    assert.deepEqual(limits, [20, 20, 20, 20, 60, 20]);
   });
 
   it("admits a command whatever it costs", () => {
