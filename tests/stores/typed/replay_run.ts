@@ -44,7 +44,7 @@ class ReplayRun {
       snapshotEvery: prng.pick([7, 40, 100_000]),
       trailingEntries: 2,
       // Format 13 has the record of the write hash, and later formats have hash entries.
-      ...prng.chance(0.7) && { olderChance: 1, olderFormatMin: 13 },
+      ...prng.chance(0.7) && { olderChance: 1, olderFormatMin: 13, olderFormatMax: 13 },
       mustAgree: true,
       createMachine: () => shop(this.#isEdited)(),
       effects: {
