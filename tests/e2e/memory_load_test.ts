@@ -213,10 +213,10 @@ async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[])
     const plans = plannedRounds.next().value;
     rounds.push(JSON.stringify(plans));
     await Promise.all(plans.map((plan) => loaded.runBurst(plan)));
+    assert.ok(!lock?.lost.aborted, `the lock was lost: ${lock?.lost.reason}`);
   }
 
   if (lock !== null) {
-    assert.equal(lock.lost.aborted, false, `the lock was lost: ${lock.lost.reason}`);
     await keys.keepLeaseAlive(lock.leaseId);
     await lock.release();
   }
