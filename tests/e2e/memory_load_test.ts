@@ -10,7 +10,13 @@ import { type ClientHttp2Session, connect } from "node:http2";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { acquireLock, KeyValueClient, type RaftClient, RaftError } from "../../mod.ts";
+import {
+  acquireLock,
+  KeyValueClient,
+  type RaftClient,
+  RaftError,
+  UnknownOutcomeError,
+} from "../../mod.ts";
 import { sqlFetch } from "../../src/server/sql/mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { IS_FULL_RUN, IS_LONG, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
@@ -191,8 +197,12 @@ async function fillMemory(store: StoreName, raft: RaftClient): Promise<() => Pro
 /** Returns the number of attempts. */
 async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<number> {
   let count = 0;
+  // A full leader transfers its leadership, which can leave the outcome of a write unknown.
+  const ignoreUnknown = (error: unknown): void => {
+    if (!(error instanceof UnknownOutcomeError)) throw error;
+  };
   const fill = async (): Promise<never> => {
-    for (;;) await add(count++);
+    for (;;) await add(count++).catch(ignoreUnknown);
   };
   await Promise.all(Array.from({ length: 30 }, () => assert.rejects(fill, { code: "refused" })));
   return count;
