@@ -3,16 +3,20 @@
  *
  * @module
  */
+import * as z from "zod/mini";
 import { globalSettings } from "./global_settings.ts";
 import {
   fieldsOf,
-  jsonSchemaOf,
+  type Setting,
   type SettingField,
   type Settings,
   settings,
   type SettingShape,
+  SWITCH_TEXTS,
 } from "./settings.ts";
 import { startSettings } from "./start_settings.ts";
+
+const SHAPES: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
 
 /** Returns the settings that environment variables and the configuration file may set. */
 export function configurableFields(): SettingField[] {
@@ -25,10 +29,25 @@ export function configurableFields(): SettingField[] {
  * can be validated separately.
  */
 export function configurableGroups(fileKeys: readonly string[]): Settings[] {
-  const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   return configurableFields()
     .filter(({ fileKey }) => fileKeys.includes(fileKey))
-    .map(({ key }) => settings({ [key]: shapes[key]! }));
+    .map(({ key }) => settings({ [key]: SHAPES[key]! }));
+}
+
+/** The types of value that a setting accepts. Its parser then checks the text. */
+function valueSchemaOf({ metadata, parser }: Setting<unknown>): z.ZodMiniType {
+  if (metadata.isSwitch) return z.union([z.boolean(), z.enum(SWITCH_TEXTS)]);
+  return z.union([z.string(), z.number()]).check(z.meta({ examples: [parser.example] }));
+}
+
+/** True if the schema accepts the type of a value, after a list has been joined into one text. */
+export function hasValidType({ key }: SettingField, raw: unknown): boolean {
+  return valueSchemaOf(SHAPES[key]!).safeParse(raw, { jitless: true }).success;
+}
+
+function jsonSchemaOf(setting: Setting<unknown>): Record<string, unknown> {
+  const { $schema: _, ...json } = z.toJSONSchema(valueSchemaOf(setting), { io: "input" });
+  return { description: setting.metadata.summary, ...json };
 }
 
 /** The file also accepts null for every setting, and an array for a list. */
@@ -50,11 +69,10 @@ function settingJsonSchema(field: SettingField): Record<string, unknown> {
 
 /** Returns the JSON Schema of the configuration file, for use in editors. */
 export function configurationJsonSchema(): Record<string, unknown> {
-  const shapes: SettingShape = { ...globalSettings.shape, ...startSettings.shape };
   const properties: Record<string, unknown> = {};
   for (const field of configurableFields()) {
     properties[field.fileKey] = {
-      ...jsonSchemaOf(shapes[field.key]!),
+      ...jsonSchemaOf(SHAPES[field.key]!),
       ...settingJsonSchema(field),
       ...(field.defaultText === undefined ? {} : { default: field.defaultText }),
     };

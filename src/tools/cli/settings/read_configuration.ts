@@ -3,7 +3,11 @@
  *
  * @module
  */
-import { configurableFields, configurableGroups } from "../../../core/config/configuration_file.ts";
+import {
+  configurableFields,
+  configurableGroups,
+  hasValidType,
+} from "../../../core/config/configuration_file.ts";
 import { nearestMatch } from "../../../core/config/nearest_match.ts";
 import { fieldsOf } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
@@ -56,7 +60,12 @@ export function parseConfigurationFile(path: string, content: string): Configura
   }
   // Treat null as unset, because `raft config show` prints unset settings as null.
   const set = Object.entries(values).filter(([, value]) => value !== null);
-  return { path, values: Object.fromEntries(set), duplicates: findDuplicateKeys(content) };
+  return {
+    path,
+    values: Object.fromEntries(set),
+    duplicates: findDuplicateKeys(content),
+    hasValidType,
+  };
 }
 
 export function describeDuplicate({ key, previousLine, line }: DuplicateKey): string {

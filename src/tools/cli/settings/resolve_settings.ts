@@ -26,6 +26,8 @@ export interface ResolvedField {
   /** The unvalidated value. Undefined if the setting is not set and has no default. */
   readonly raw: unknown;
   readonly source: SettingSource;
+  /** True if the schema of the configuration file rejects the type of `raw`. */
+  readonly hasWrongType?: boolean;
 }
 
 export interface ConfigurationFile {
@@ -33,6 +35,8 @@ export interface ConfigurationFile {
   readonly values: Readonly<Record<string, unknown>>;
   /** Keys that occur more than once. `values` has the last value of each. */
   readonly duplicates: readonly DuplicateKey[];
+  /** It comes with the file, so that a command without one does not load the schema. */
+  hasValidType(field: SettingField, raw: unknown): boolean;
 }
 
 export interface SettingSources {
@@ -74,7 +78,8 @@ function resolveField(field: SettingField, sources: SettingSources): ResolvedFie
   if (inFile !== undefined) {
     // An array with an object stays unchanged, so that the validation rejects it.
     const isList = Array.isArray(inFile) && !inFile.some((item) => item instanceof Object);
-    return { field, raw: isList ? inFile.join(",") : inFile, source: "file" };
+    const raw = isList ? inFile.join(",") : inFile;
+    return { field, raw, source: "file", hasWrongType: !sources.file!.hasValidType(field, raw) };
   }
   const { defaultText } = field;
   return { field, raw: defaultText, source: defaultText === undefined ? "unset" : "default" };
@@ -98,6 +103,10 @@ function settingNameInSource(
   return `--${field.flag}`;
 }
 
+export function wrongTypeKeysOf(resolved: readonly ResolvedField[]): string[] {
+  return resolved.filter(({ hasWrongType }) => hasWrongType).map(({ field }) => field.key);
+}
+
 export function resolveSettings<S extends SettingShape>(
   group: Settings<S>,
   sources: SettingSources,
@@ -109,8 +118,9 @@ export function resolveSettings<S extends SettingShape>(
     if (one.raw !== undefined) raw[one.field.key] = one.raw;
     names.set(one.field.key, settingNameInSource(one, sources.file));
   }
+  const nameOf = ({ key, flag }: SettingField): string => names.get(key) ?? `--${flag}`;
   try {
-    return checkSettings({ group, raw, nameOf: ({ key, flag }) => names.get(key) ?? `--${flag}` });
+    return checkSettings({ group, raw, nameOf, wrongTypeKeys: wrongTypeKeysOf(resolved) });
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
     const quoted = resolved.find((one) =>

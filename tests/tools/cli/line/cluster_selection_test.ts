@@ -26,7 +26,7 @@ describe("the command after --", () => {
     const resolvedGlobals = resolveFields(globalSettings, {
       flags: { config: "staging.json" },
       environment: { RAFT_CONFIG: "prod.json" },
-      file: { path: "staging.json", values, duplicates: [] },
+      file: { path: "staging.json", values, duplicates: [], hasValidType: () => true },
     });
     assert.deepEqual(inheritedVariables({ resolvedGlobals, host: new FakeHost() }), {
       RAFT_CLUSTER: "staging",

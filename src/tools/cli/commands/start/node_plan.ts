@@ -23,7 +23,7 @@ import {
 } from "../../../../core/storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
-import type { ResolvedField } from "../../settings/resolve_settings.ts";
+import { type ResolvedField, wrongTypeKeysOf } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
 import { checkFindFlags, flagConflictError } from "./find_flags.ts";
 import { checkStoreFlags } from "./store_flags.ts";
@@ -431,6 +431,7 @@ export async function startErrors(
   const own = resolved.filter(({ field }) => field.key in startSettings.shape);
   const raw: Record<string, unknown> = {};
   const errors: string[] = [];
+  const wrongTypeKeys = wrongTypeKeysOf(own);
   for (const one of own) {
     const { field, raw: value } = one;
     if (value === undefined) continue;
@@ -438,7 +439,7 @@ export async function startErrors(
     const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
     const group = settings(shape);
     const check = (): unknown =>
-      checkSettings({ group, raw, nameOf: () => settingNameInSource(one) });
+      checkSettings({ group, raw, nameOf: () => settingNameInSource(one), wrongTypeKeys });
     const message = await catchUsageMessage(check);
     if (message !== null) errors.push(message);
   }

@@ -1,0 +1,6 @@
+/**
+ * The types of commander.cjs.
+ *
+ * @module
+ */
+export function loadCommander(): typeof import("commander");
