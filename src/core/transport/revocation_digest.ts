@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { sha256OfText } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/runtime/sha256.ts";
 
 const DIGITS = 12;
 
@@ -12,5 +12,5 @@ const DIGITS = 12;
  * on the comments of the list.
  */
 export function revocationDigest(ids: ReadonlySet<string>): string {
-  return sha256OfText([...ids].sort((a, b) => a < b ? -1 : 1).join()).slice(0, DIGITS);
+  return sha256Of([...ids].sort((a, b) => a < b ? -1 : 1).join()).slice(0, DIGITS);
 }

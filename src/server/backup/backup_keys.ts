@@ -10,7 +10,7 @@
 import type { Words } from "../../base/advice.ts";
 import { errorMessage, RefusedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import { sha256OfText } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/runtime/sha256.ts";
 import { redactTokens } from "../../base/without_tokens.ts";
 import type { Cipher, CipherOutput, Label } from "./cipher.ts";
 import { type FileContent, inSlices } from "./file_content.ts";
@@ -55,7 +55,7 @@ interface KeyFile {
 
 /** Returns the short id of a backup key, which is a hash of its public key. */
 export function keyIdOf(recipient: string): string {
-  return sha256OfText(recipient).slice(0, 8);
+  return sha256Of(recipient).slice(0, 8);
 }
 
 function unusableFile(problem: string): KeyFile {

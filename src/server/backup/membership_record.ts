@@ -16,7 +16,7 @@
  * @module
  */
 import type { LostPeriod } from "../../base/recovery_record.ts";
-import { sha256OfText } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId, Revocation } from "../../base/types.ts";
 import { clusterFilePrefix, paddedNumber } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
@@ -131,13 +131,13 @@ async function writeMarker(io: DestinationIo, file: string, meaning: string): Pr
 
 export function encodeRecord(record: MembershipRecord): Uint8Array {
   const json = JSON.stringify(record);
-  return new TextEncoder().encode(`${json}\n${sha256OfText(json)}\n`);
+  return new TextEncoder().encode(`${json}\n${sha256Of(json)}\n`);
 }
 
 /** Returns null if the record is damaged. */
 export function decodeRecord(bytes: Uint8Array): MembershipRecord | null {
   const [json = "", checksum] = new TextDecoder().decode(bytes).split("\n");
-  if (checksum !== sha256OfText(json)) return null;
+  if (checksum !== sha256Of(json)) return null;
   try {
     const record: MembershipRecord = JSON.parse(json);
     const { sources, supersedes, yieldsTo } = record.lineage;

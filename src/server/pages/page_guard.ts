@@ -14,7 +14,7 @@ import { NO_TOKEN, operatorRequiredMessage, TOKEN_REQUIRED } from "./page_advice
 import { counted } from "../../base/counted.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import { sha256OfText } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/runtime/sha256.ts";
 import { callerOf } from "../node/clients/caller.ts";
 import type { PageRequest } from "./page_server.ts";
 
@@ -110,7 +110,7 @@ function parseAuthorizationToken(authorization: string): string {
 
 /** Compares the digests of two strings in constant time, to prevent timing attacks. */
 function equalsInConstantTime(one: string, other: string): boolean {
-  const [first, second] = [sha256OfText(one), sha256OfText(other)];
+  const [first, second] = [sha256Of(one), sha256Of(other)];
   let difference = 0;
   for (let at = 0; at < first.length; at += 1) {
     difference |= first.charCodeAt(at) ^ second.charCodeAt(at);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { sha256OfText } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/runtime/sha256.ts";
 
 /** The limit of `crypto.getRandomValues` in the Web Crypto standard. */
 const FILL_BYTES_MAX = 65_536;
@@ -50,7 +50,7 @@ export class SeededRandom {
 
   #takeHexDigits(count: number): string {
     if (this.#unusedHexDigits.length < count) {
-      this.#unusedHexDigits += sha256OfText(`${this.#seed}/${this.#blockCount++}`);
+      this.#unusedHexDigits += sha256Of(`${this.#seed}/${this.#blockCount++}`);
     }
     const taken = this.#unusedHexDigits.slice(0, count);
     this.#unusedHexDigits = this.#unusedHexDigits.slice(count);

@@ -11,12 +11,13 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { RefusalCode } from "../../../reason_codes.ts";
-import { isSecretAuthority } from "../../../secret_names.ts";
+import { ANY_NODE_HOST, isSecretAuthority } from "../../../secret_names.ts";
 import type { PeerCertificate } from "../../runtime.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
   chainOf,
   commonNameOf,
+  type DistinguishedName,
   hasExtensions,
   keyUsageAllows,
   type RawCertificate,
@@ -41,6 +42,12 @@ const CLOCK_QUESTION = "is the clock of a machine wrong?";
 export interface TrustSettings {
   readonly authorities: readonly X509Certificate[];
   readonly revoked: ReadonlySet<string>;
+  /**
+   * True if `authorities` is empty because the CAs were not parsed. That is enough for the CAs of a
+   * secret after a full handshake: they are roots that never expire, so a second verification of
+   * the chain would add nothing to that of the runtime.
+   */
+  readonly leavesChainToRuntime?: boolean;
 }
 
 /** The outcome of a TLS handshake, as the runtime reports it. */
@@ -86,10 +93,14 @@ export function checkHandshake(handshake: TlsHandshakeOutcome): PeerCertificate 
   if (certificate.ids?.some((id) => handshake.revoked.has(id))) {
     return refuse("has been revoked", "certificate_revoked");
   }
-  if (authorities.length === 0) return refuseFor("UNABLE_TO_VERIFY");
+  const isChainVerified = handshake.leavesChainToRuntime === true && !isResumed;
+  if (authorities.length === 0 && !isChainVerified) return refuseFor("UNABLE_TO_VERIFY");
   const nowMs = Date.now();
   const raws = chain.map(({ raw }) => raw);
-  const found = chainValidity(raws, { authorities, nowMs });
+  // Without known signers, a change of the secrets verifies the certificate again.
+  const found = isChainVerified
+    ? { ...chainValidityPeriod(chain), signers: [] }
+    : chainValidity(raws, { authorities, nowMs });
   const peer = { raw: shown.raw, side, authorities };
   // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
   // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
@@ -105,6 +116,15 @@ export function checkHandshake(handshake: TlsHandshakeOutcome): PeerCertificate 
   const verified = { ...certificate, expiresAtMs: validity.expiresAtMs };
   recordVerification(verified, { chain: raws, authorities, signers: found?.signers ?? null });
   return verified;
+}
+
+/**
+ * Returns the host that a server's certificate must list. If a cluster secret has signed it, the
+ * name that all nodes share replaces the dialed host, so balancers and published ports work. This is
+ * safe, because only the holders of the secret have server certificates from its CA.
+ */
+export function expectedHost(dialed: string, issuer: DistinguishedName): string {
+  return isSecretAuthority(commonNameOf(issuer)) ? ANY_NODE_HOST : dialed;
 }
 
 export function isFailure(result: PeerCertificate | TlsFailure): result is TlsFailure {

@@ -8,8 +8,9 @@
  *
  * @module
  */
-import { createHash, type X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../../limits.ts";
+import { Sha256, sha256Of } from "../../sha256.ts";
 import type { TlsSide } from "./peer_certificate.ts";
 
 export interface PresentedCert {
@@ -45,11 +46,11 @@ export function wasVerifiedBySameCas(cert: PresentedCert): boolean {
 }
 
 function certificateCacheKey({ side, raw }: PresentedCert): string {
-  return createHash("sha256").update(side).update(raw).digest("base64");
+  return `${side} ${sha256Of(raw)}`;
 }
 
 function hashTrustedCas({ authorities }: PresentedCert): string {
-  const sum = createHash("sha256");
+  const sum = new Sha256();
   for (const { raw } of authorities) sum.update(raw);
-  return sum.digest("base64");
+  return sum.digest();
 }

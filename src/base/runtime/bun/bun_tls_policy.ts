@@ -1,0 +1,14 @@
+/**
+ * Parses the local certificates for bun_tls_dial.ts. This loads node:crypto.
+ *
+ * @module
+ */
+import type { TlsOptions } from "../runtime.ts";
+import { secureOptions } from "../shared/tls/secure_options.ts";
+import { readTrust } from "../shared/tls/tls_facts.ts";
+import type { DialPolicy } from "./bun_tls_dial.ts";
+
+/** Throws if the certificates are unusable. */
+export function certificatePolicy(tls: TlsOptions): DialPolicy {
+  return { secure: secureOptions(tls), trust: readTrust(tls) };
+}
