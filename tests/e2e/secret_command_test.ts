@@ -139,13 +139,14 @@ describe("a command with a secret", () => {
         RAFT_ENDPOINTS: cluster.endpoints.join(),
       };
       assertExit(await runRaft(["put", "key", "value"], { environment }), 0);
-      const { stderr } = await runRaft(["get", "key"], {
-        environment: { ...environment, BUN_OPTIONS: `--preload ${PRELOAD}` },
-      });
-      assert.deepEqual(JSON.parse(/^built-in modules: (.*)$/m.exec(stderr)![1]!), [
-        "timers",
-        "tty",
-      ]);
+      const modulesOf = async (...flags: string[]) => {
+        const { stderr } = await runRaft(["get", "key", ...flags], {
+          environment: { ...environment, BUN_OPTIONS: `--preload ${PRELOAD}` },
+        });
+        return JSON.parse(/^built-in modules: (.*)$/m.exec(stderr)![1]!);
+      };
+      assert.deepEqual(await modulesOf(), ["timers", "tty"]);
+      assert.deepEqual(await modulesOf("--json"), ["timers", "tty", "util", "util/types"]);
     },
   );
 });

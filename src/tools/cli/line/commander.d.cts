@@ -1,6 +1,0 @@
-/**
- * The types of commander.cjs.
- *
- * @module
- */
-export function loadCommander(): typeof import("commander");
