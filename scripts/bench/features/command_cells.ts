@@ -20,11 +20,15 @@ import type { Target, Testbed } from "./testbed.ts";
  */
 const WAITER_START_MS = 1_500;
 
+function securityText(isSecured: boolean): string {
+  return isSecured ? "with a secret, or with TLS for etcd" : "without TLS";
+}
+
 function getCell(name: string, isSecured: boolean): Cell {
   return {
     name,
     size: SMALL_VALUE_BYTES,
-    summary: (size) => `get a value of ${size} bytes, ${isSecured ? "with" : "without"} TLS`,
+    summary: (size) => `get a value of ${size} bytes, ${securityText(isSecured)}`,
     async setUp(testbed, size) {
       const targets = await testbed.startBoth({ isSecured });
       for (const target of targets) await target.command("put", "key", "v".repeat(size));
@@ -40,17 +44,19 @@ function runLocked(target: Target): Promise<void> {
   return target.command("lock", "job", "--", "true");
 }
 
-const lock: Cell = {
-  name: "cmd/lock",
-  size: 1,
-  sizeMax: 1,
-  summary: () => "run `true` under a free lock",
-  setUp: async (testbed) =>
-    (await testbed.startBoth()).map((target) => ({
-      ...sideOf(target),
-      run: () => runLocked(target),
-    })),
-};
+function lockCell(name: string, isSecured: boolean): Cell {
+  return {
+    name,
+    size: 1,
+    sizeMax: 1,
+    summary: () => `run \`true\` under a free lock, ${securityText(isSecured)}`,
+    setUp: async (testbed) =>
+      (await testbed.startBoth({ isSecured })).map((target) => ({
+        ...sideOf(target),
+        run: () => runLocked(target),
+      })),
+  };
+}
 
 function handoverSide(testbed: Testbed, target: Target, count: number): Side {
   const calls = new EtcdCalls(testbed, target);
@@ -102,7 +108,8 @@ const exportFew: Cell = {
 export const commandCells: readonly Cell[] = [
   getCell("cmd/get", false),
   getCell("tls/get", true),
-  lock,
+  lockCell("cmd/lock", false),
+  lockCell("tls/lock", true),
   lockHandover,
   exportFew,
 ];
