@@ -12,6 +12,7 @@ import type {
   Listener,
   Runtime,
 } from "../../base/runtime/runtime.ts";
+import type { TestRunnerOptions } from "./_test_runner.ts";
 
 /** The environment for one runtime contract test. Each test gets a new one. */
 export interface RuntimeHarness {
@@ -33,7 +34,7 @@ export interface RuntimeHarness {
 }
 
 /** The options of `runtimeContract`. */
-export interface RuntimeContractOptions {
+export interface RuntimeContractOptions extends TestRunnerOptions {
   /** The prefix of the test names, such as `node`. */
   readonly name: string;
   /** Creates a new environment for each test. */

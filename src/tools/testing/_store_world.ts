@@ -4,7 +4,7 @@
  * @module
  */
 import { AssertionError } from "node:assert/strict";
-import { describe, it } from "node:test";
+import { registerSuite, type TestRunnerOptions } from "./_test_runner.ts";
 
 /** The test environment for one store, such as a temporary directory. Each test gets a new one. */
 export interface StoreWorld<Store> {
@@ -31,7 +31,7 @@ export interface StoreWorld<Store> {
   dispose?(): Promise<void>;
 }
 
-interface ContractOptions<World> {
+interface ContractOptions<World> extends TestRunnerOptions {
   readonly name: string;
   readonly createWorld: () => Promise<World>;
 }
@@ -42,29 +42,29 @@ export type StoreTest<World> = readonly [name: string, body: (world: World) => P
 export type ReasonsByTestTitle = Readonly<Record<string, string>>;
 
 export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dispose">>(
-  { name, createWorld }: ContractOptions<World>,
+  options: ContractOptions<World>,
   { tests, reasons }: {
     readonly tests: readonly StoreTest<World>[];
     readonly reasons: ReasonsByTestTitle;
   },
 ): void {
-  describe(name, () => {
-    for (const [test, body] of tests) {
-      it(test, async () => {
-        const world = await createWorld();
-        try {
-          await (world.run?.(() => body(world)) ?? body(world));
-        } catch (error) {
-          throw withExplanation(
-            error,
-            Object.entries(reasons).find(([start]) => test.startsWith(start)),
-          );
-        } finally {
-          await world.dispose?.();
-        }
-      });
-    }
-  });
+  const suite = tests.map(([name, body]) => ({
+    name,
+    async run(): Promise<void> {
+      const world = await options.createWorld();
+      try {
+        await (world.run?.(() => body(world)) ?? body(world));
+      } catch (error) {
+        throw withExplanation(
+          error,
+          Object.entries(reasons).find(([start]) => name.startsWith(start)),
+        );
+      } finally {
+        await world.dispose?.();
+      }
+    },
+  }));
+  registerSuite(options.name, suite, options);
 }
 
 function withExplanation(error: unknown, reason: readonly [string, string] | undefined): unknown {

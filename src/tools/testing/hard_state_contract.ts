@@ -2,6 +2,7 @@
 import type { HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
 import { hardStateTests, type HardStateWorld } from "./_hard_state_tests.ts";
 import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
+import type { TestRunnerOptions } from "./_test_runner.ts";
 
 export type { HardStateStore, HardStateWorld, StoreWorld };
 
@@ -14,7 +15,7 @@ const reasons: ReasonsByTestTitle = {
 };
 
 /** The options of {@linkcode hardStateContract}. */
-export interface HardStateContractOptions {
+export interface HardStateContractOptions extends TestRunnerOptions {
   /** The prefix of the test names. */
   readonly name: string;
   /** Creates a new environment for each test. */
@@ -22,7 +23,7 @@ export interface HardStateContractOptions {
 }
 
 /**
- * Registers the contract tests for a hard state store with `node:test`.
+ * Registers the contract tests for a hard state store.
  *
  * @example A complete test file for a store that uses one file
  * ```ts ignore

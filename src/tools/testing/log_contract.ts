@@ -10,9 +10,10 @@ import { EntryKind, type Index, type Term } from "../../base/types.ts";
 import { type ReasonsByTestTitle, registerTests, type StoreTest } from "./_store_world.ts";
 import { type BatchEntry, batchTimestampMs, createBatch, readBatch } from "./log_batches.ts";
 import { Prng } from "../simulator/prng.ts";
+import type { TestRunnerOptions } from "./_test_runner.ts";
 
 /** The options of {@linkcode logContract}. */
-export interface LogContractOptions {
+export interface LogContractOptions extends TestRunnerOptions {
   /** The prefix of the test names. */
   readonly name: string;
   /** Creates a new environment for each test. Its `run` and `dispose` methods are optional. */
@@ -42,7 +43,7 @@ const reasons: ReasonsByTestTitle = {
 };
 
 /**
- * Registers the contract tests for a log with `node:test`. See `hardStateContract` for an example.
+ * Registers the contract tests for a log. See `hardStateContract` for an example.
  */
 export function logContract(options: LogContractOptions): void {
   registerTests(options, {

@@ -2,6 +2,7 @@
 import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
 import { snapshotTests, type SnapshotWorld } from "./_snapshot_tests.ts";
 import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
+import type { TestRunnerOptions } from "./_test_runner.ts";
 
 export type { ObjectStore, SnapshotWorld, StoreWorld };
 
@@ -16,7 +17,7 @@ const reasons: ReasonsByTestTitle = {
 };
 
 /** The options of {@linkcode snapshotContract}. */
-export interface SnapshotContractOptions {
+export interface SnapshotContractOptions extends TestRunnerOptions {
   /** The prefix of the test names. */
   readonly name: string;
   /** Creates a new environment for each test. */
@@ -24,7 +25,7 @@ export interface SnapshotContractOptions {
 }
 
 /**
- * Registers the contract tests for a snapshot object store with `node:test`. See
+ * Registers the contract tests for a snapshot object store. See
  * `hardStateContract` for an example.
  */
 export function snapshotContract(options: SnapshotContractOptions): void {
