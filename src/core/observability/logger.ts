@@ -17,7 +17,10 @@ const logLevels = ["debug", "info", "warn", "error"] as const;
 
 export type LogLevel = (typeof logLevels)[number];
 
-/** Receives a node's log messages. The methods must not block or throw. */
+/**
+ * Receives a node's log messages. The methods must not block or throw. `console` and the loggers of
+ * pino can be passed as they are.
+ */
 export interface Logger {
   /** Logs details that help with debugging. */
   debug(message: string, fields?: LogFields): void;
@@ -36,6 +39,29 @@ export const silentLogger: Logger = {
   warn: () => {},
   error: () => {},
 };
+
+/** Every logger of pino has this property, including its children. */
+const PINO_MARK = Symbol.for("pino.serializers");
+
+type FieldsFirstLogger = Record<LogLevel, (fields: LogFields, message: string) => void>;
+
+/**
+ * Returns the options with a logger that keeps the fields. pino matches the type `Logger`, but it
+ * takes the fields before the message, and drops a later object.
+ */
+export function withAdaptedLogger<Options extends { readonly logger?: Logger | undefined }>(
+  options: Options,
+): Options {
+  if (!(PINO_MARK in Object(options.logger))) return options;
+  const pino = options.logger as unknown as FieldsFirstLogger;
+  const logger: Logger = {
+    debug: (message, fields = {}) => pino.debug(fields, message),
+    info: (message, fields = {}) => pino.info(fields, message),
+    warn: (message, fields = {}) => pino.warn(fields, message),
+    error: (message, fields = {}) => pino.error(fields, message),
+  };
+  return { ...options, logger };
+}
 
 export function loggerWithFields(logger: Logger, own: LogFields): Logger {
   return {

@@ -12,7 +12,7 @@ import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 import { knownOptions } from "../../client/known_options.ts";
-import { type Logger, silentLogger } from "../../core/observability/logger.ts";
+import { type Logger, silentLogger, withAdaptedLogger } from "../../core/observability/logger.ts";
 import { checkTlsSource, Credentials, type TlsSource } from "../../core/transport/credentials.ts";
 import { checkAllowedHosts } from "../node/options/check_options.ts";
 import { isOnNetwork } from "../node/options/open_ports.ts";
@@ -127,7 +127,8 @@ export class RaftMonitor {
    */
   static async open(options: RaftMonitorOptions = {}): Promise<RaftMonitor> {
     checkMonitorOptions(options);
-    const { listen, basePath = "", token, tls, insecure = false, logger = silentLogger } = options;
+    const { listen, basePath = "", token, tls, insecure = false } = options;
+    const { logger = silentLogger } = withAdaptedLogger(options);
     const runtime = await (options.runtime ?? detectRuntime());
     if (exposesToken(runtime, options) && insecure !== true) {
       throw new InvalidRequestError(

@@ -6,7 +6,11 @@
  */
 import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import { type Logger, loggerWithFields } from "../../core/observability/logger.ts";
+import {
+  type Logger,
+  loggerWithFields,
+  withAdaptedLogger,
+} from "../../core/observability/logger.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Address } from "../../base/types.ts";
 import { SharedPort } from "../node/port/shared_port.ts";
@@ -119,7 +123,7 @@ export class RaftPort {
     if (other !== undefined) {
       throw new InvalidRequestError(`Cannot use ${other} in RaftPort.open: pass it to Raft.start`);
     }
-    const { runtime, ...given } = options;
+    const { runtime, ...given } = withAdaptedLogger(options);
     // Placeholders that allow reusing the validation of node options.
     const rest = { dataPath: "data", formation: { kind: "existing" } } as const;
     const { listen } = resolveListen({ ...given, ...rest });
