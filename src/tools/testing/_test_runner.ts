@@ -3,9 +3,9 @@
  *
  * @module
  */
-import process from "node:process";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../base/errors.ts";
+import { isUnderVitestOrJest } from "../../base/runtime/test_runner.ts";
 
 /** The option that every contract suite accepts. */
 export interface TestRunnerOptions {
@@ -22,9 +22,6 @@ interface SuiteTest {
   readonly skip?: string | boolean;
 }
 
-/** Vitest and Jest set these variables. They ignore a failure in `node:test`. */
-const OTHER_RUNNER_VARIABLES = ["VITEST", "JEST_WORKER_ID"];
-
 export function registerSuite(
   title: string,
   tests: readonly SuiteTest[],
@@ -34,7 +31,7 @@ export function registerSuite(
     for (const { name, run, skip } of tests) if (!skip) test(`${title} ${name}`, run);
     return;
   }
-  if (OTHER_RUNNER_VARIABLES.some((name) => process.env[name] !== undefined)) {
+  if (isUnderVitestOrJest()) {
     throw new InvalidRequestError(
       "Cannot register the contract tests under Vitest or Jest without the option test",
       { fix: ["pass the runner's test function as the option test"] },

@@ -6,7 +6,13 @@
 import type { TlsOptions } from "../runtime.ts";
 import { secureOptions } from "../shared/tls/secure_options.ts";
 import { readTrust } from "../shared/tls/tls_facts.ts";
-import type { DialPolicy } from "./bun_tls_dial.ts";
+import type { TrustSettings } from "../shared/tls/tls_reasons.ts";
+
+export interface DialPolicy {
+  /** The certificates, as Bun's options. */
+  readonly secure: object;
+  readonly trust: TrustSettings;
+}
 
 /** Throws if the certificates are unusable. */
 export function certificatePolicy(tls: TlsOptions): DialPolicy {
