@@ -52,8 +52,8 @@ export function splitArgs(
       flags[field.key] = field.isSwitch || withValue(field, flags[field.key], value);
       continue;
     }
-    if (token.kind === "option") unknown ??= unknownPartOf(word, token.name);
-    else if (/^-./s.test(word) && !NEGATIVE_NUMBER.test(word)) unknown ??= word;
+    const isFlag = /^-./s.test(word) && !NEGATIVE_NUMBER.test(word);
+    if (isFlag) unknown ??= unknownShortsOf(word, known) ?? word;
     else if (stopsAtOperand) return { flags, operands: words.slice(token.index), unknown };
     else if (unknown === null) operands.push(word);
     if (stopsAtOperand) break;
@@ -61,20 +61,27 @@ export function splitArgs(
   return { flags, operands, unknown };
 }
 
-/** In a group of short flags, such as `-qxy`, the unknown part starts at the unknown letter. */
-function unknownPartOf(word: string, name: string): string {
-  return word.startsWith("--") ? word : `-${word.slice(word.indexOf(name))}`;
+/**
+ * Returns the part of a word that starts at its first unknown short flag, such as `-xy` for `-qxy`.
+ * Returns null if there is none, or if a flag takes the rest of the word as its value.
+ */
+function unknownShortsOf(word: string, known: readonly SettingField[]): string | null {
+  if (!/^-[^-]/.test(word)) return null;
+  for (let at = 1; at < word.length; at += 1) {
+    const field = known.find(({ short }) => short === word[at]);
+    if (field === undefined) return `-${word.slice(at)}`;
+    if (!field.isSwitch) break;
+  }
+  return null;
 }
 
 function tokensOf(words: readonly string[], known: readonly SettingField[]) {
   const options = known.map(({ flag, short, isSwitch }) =>
     [flag, { type: isSwitch ? "boolean" : "string", ...short && { short } }] as const
   );
-  // `parseArgs` would read a word such as `-1e-5` as a group of short flags.
-  const startsWithUnknownShort = (word: string): boolean =>
-    /^-[^-]/.test(word) && !known.some(({ short }) => short === word[1]);
   return util.parseArgs({
-    args: words.map((word) => startsWithUnknownShort(word) ? "operand" : word),
+    // `parseArgs` would go on after an unknown letter, and find `-h` in `-vanish`, or `-e` in `-1e5`.
+    args: words.map((word) => unknownShortsOf(word, known) === null ? word : "operand"),
     options: Object.fromEntries(options),
     strict: false,
     tokens: true,

@@ -56,6 +56,13 @@ describe("parser", () => {
     assert.deepEqual(optionFlags, { voters: "3" });
   });
 
+  it("reads no flag after the first unknown letter of a group", async () => {
+    const groups = { "-vanish": "-anish", "-quit": "-uit", "-q-x --dry-run": "--x" };
+    for (const [words, unknown] of Object.entries(groups)) {
+      assert.ok((await refusal(`put k ${words}`)).message.includes(`"${unknown}"`), words);
+    }
+  });
+
   it("treats a negative number as an argument", async () => {
     assert.deepEqual((await parse("incr k -5")).argumentValues, { key: "k", by: "-5" });
   });
