@@ -4,7 +4,7 @@ import { hardStateTests, type HardStateWorld } from "./_hard_state_tests.ts";
 import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
 import type { TestRunnerOptions } from "./_test_runner.ts";
 
-export type { HardStateStore, HardStateWorld, StoreWorld };
+export type { HardStateStore, HardStateWorld, StoreWorld, TestRunnerOptions };
 
 const reasons: ReasonsByTestTitle = {
   "open()": "a new node must start with no term and no vote, and learns the term from its peers",

@@ -12,6 +12,8 @@ import { type BatchEntry, batchTimestampMs, createBatch, readBatch } from "./log
 import { Prng } from "../simulator/prng.ts";
 import type { TestRunnerOptions } from "./_test_runner.ts";
 
+export type { TestRunnerOptions };
+
 /** The options of {@linkcode logContract}. */
 export interface LogContractOptions extends TestRunnerOptions {
   /** The prefix of the test names. */

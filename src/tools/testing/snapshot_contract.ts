@@ -4,7 +4,7 @@ import { snapshotTests, type SnapshotWorld } from "./_snapshot_tests.ts";
 import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
 import type { TestRunnerOptions } from "./_test_runner.ts";
 
-export type { ObjectStore, SnapshotWorld, StoreWorld };
+export type { ObjectStore, SnapshotWorld, StoreWorld, TestRunnerOptions };
 
 const reasons: ReasonsByTestTitle = {
   "put()": "after a snapshot is stored, the log entries that it covers are deleted, so it may be " +

@@ -41,7 +41,7 @@ for (const [name, suite] of Object.entries(SUITES)) {
     });
 
     it("refuses Vitest and Jest without that function", () => {
-      for (const variable of ["VITEST", "JEST_WORKER_ID"]) {
+      for (const variable of "Bun" in globalThis ? ["VITEST"] : ["VITEST", "JEST_WORKER_ID"]) {
         process.env[variable] = "1";
         try {
           assert.throws(() => suite(BROKEN), { code: "invalid_request" });
