@@ -298,7 +298,8 @@ class LockAttempt {
    */
   #isFromOtherContainer({ bootId, pidNamespace }: LockRecord): boolean {
     const { identity } = this.#contender;
-    const isOwnNamespace = pidNamespace !== null && pidNamespace === identity.pidNamespace;
+    const isUnknown = pidNamespace === null && globalThis.process.platform === "linux";
+    const isOwnNamespace = pidNamespace === identity.pidNamespace && !isUnknown;
     return !areKnownToDiffer(bootId, identity.bootId) && !isOwnNamespace;
   }
 

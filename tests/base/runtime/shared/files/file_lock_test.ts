@@ -176,23 +176,27 @@ test(
   },
 );
 
-test("lock is refused if neither the holder nor the contender can read its ids", async () => {
-  await withLockPath(async (_files, path) => {
-    const identity = { pid: 1, startTime: "1", bootId: null, pidNamespace: null };
-    const contender = {
-      identity,
-      kernelLock: null,
-      files: { ...fs, createFileSync },
-      // The holder's pid means nothing in this container.
-      isAlive: () => false,
-      holdSocket: () => () => {},
-      closedSocket: null,
-    };
-    const holder = takeFileLock(path, contender);
-    assert.throws(() => takeFileLock(path, contender), LockedError);
-    holder.release();
-  });
-});
+test(
+  "lock is refused if neither the holder nor the contender can read its ids",
+  noProc,
+  async () => {
+    await withLockPath(async (_files, path) => {
+      const identity = { pid: 1, startTime: "1", bootId: null, pidNamespace: null };
+      const contender = {
+        identity,
+        kernelLock: null,
+        files: { ...fs, createFileSync },
+        // The holder's pid means nothing in this container.
+        isAlive: () => false,
+        holdSocket: () => () => {},
+        closedSocket: null,
+      };
+      const holder = takeFileLock(path, contender);
+      assert.throws(() => takeFileLock(path, contender), LockedError);
+      holder.release();
+    });
+  },
+);
 
 test("lock is refused while a holder without a kernel lock is alive", async () => {
   await withLockPath(async (files, path) => {
