@@ -85,6 +85,7 @@ type UntimedClusterEvent = Omit<ClusterEvent, "timeMs">;
 export class EventMerger {
   #bufferedEvents: NodeEvent[] = [];
   #lastReportedTerm: Term = 0;
+  #lastElectionTerm: Term = 0;
   /** The terms for which the leader's own report of its election is buffered. */
   readonly #electedTerms = new Set<Term>();
   #machineVersion: MachineVersion = 0;
@@ -210,7 +211,8 @@ export class EventMerger {
 
   /**
    * A term has at most one leader (§5.2), so the first report of each term is enough. Only the
-   * leader knows when it was elected. A follower also reports an old leader after its own restart.
+   * leader knows when it was elected, so its report counts even if it arrives after a follower's.
+   * A follower also reports an old leader after its own restart.
    */
   #reportLeader(
     nodeId: NodeId,
@@ -218,13 +220,16 @@ export class EventMerger {
   ): UntimedClusterEvent[] {
     this.#leaderlessNodes.delete(nodeId);
     const isElection = this.#electedTerms.delete(term);
-    if (term <= this.#lastReportedTerm) return [];
+    const isLateElection = isElection && term === this.#lastReportedTerm &&
+      term > this.#lastElectionTerm;
+    if (term <= this.#lastReportedTerm && !isLateElection) return [];
     this.#lastReportedTerm = term;
     this.#leaderlessNodes.clear();
     if (!isElection) {
       const message = `node ${nodeId} follows node ${leader}, the leader of term ${term}`;
       return [{ event: "leader", message, fields: { leader, term, follower: nodeId } }];
     }
+    this.#lastElectionTerm = term;
     const message = `node ${leader} became leader, term ${term}`;
     return [{ event: "leader", message, fields: { leader, term } }];
   }

@@ -108,6 +108,19 @@ describe("EventMerger", () => {
     ]);
   });
 
+  it("reports an election once, even if a follower's report was taken before it", () => {
+    const merger = new EventMerger();
+    const report = (nodeId: number): unknown[] => {
+      const details = JSON.stringify({ term: 2, leader: 1 });
+      const event = { number: NOW_MS, ageMs: 0, name: "leader", message: "Said", details };
+      merger.add({ nodeId, events: [event] }, NOW_MS);
+      return merger.take().map(({ fields }) => fields);
+    };
+    assert.deepEqual(report(2), [{ leader: 1, term: 2, follower: 2 }]);
+    assert.deepEqual(report(1), [{ leader: 1, term: 2 }]);
+    assert.deepEqual([report(3), report(1)], [[], []]);
+  });
+
   it("holds back events that are newer than the cutoff time", () => {
     const events: NodeEvent[] = [[1, 0.1, "stopping"], [2, 2, "stopping"]];
     assert.deepEqual(merged(events, NOW_MS - 1000), ["-2 stopping: node 2 is stopping"]);
