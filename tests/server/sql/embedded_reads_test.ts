@@ -22,6 +22,9 @@ interface ReadOptions {
   readonly signal?: AbortSignal | null;
 }
 
+/** One code has several causes, so a failed assertion also shows the message. */
+let lastFailure = "";
+
 /** Returns the first value of the result, or the code of the failure. */
 async function run(
   node: Raft,
@@ -31,7 +34,8 @@ async function run(
   const body = JSON.stringify({ requests: [execute(sql), CLOSE] });
   const fetch = sqlFetch(node, { consistency });
   const response = await fetch("http://raft/v2/pipeline", { method: "POST", body, signal });
-  const { code, results }: Json = await response.json();
+  const { code, message, results }: Json = await response.json();
+  if (code !== undefined) lastFailure = message;
   return code ?? results[0].error?.code ?? Number(results[0].response.result.rows[0]?.[0].value);
 }
 
@@ -83,7 +87,8 @@ describe("an embedded SQL read", () => {
       while (!isDone) {
         const least = committed;
         const value = await run(node, READ, { consistency });
-        assert.ok(Number(value) >= least, `node ${node.nodeId} read ${value} after ${least}`);
+        const report = `node ${node.nodeId} read ${value} after ${least}. ${lastFailure}`;
+        assert.ok(Number(value) >= least, report);
         reader.seen = Number(value);
       }
     };
