@@ -41,8 +41,14 @@ export class TailCache {
     return this.#batches[this.#head]?.firstIndex ?? Infinity;
   }
 
-  /** The batch must directly follow the previous one. */
-  push(batch: RecordBatch): void {
+  /**
+   * The batch must directly follow the previous one.
+   *
+   * @param neededBytes The size of this leader's unapplied commands, which have their own budget.
+   * Without them in the cache, the leader would read each from its disk once for every node, and
+   * each read would delay later commands by several iterations of a busy event loop.
+   */
+  push(batch: RecordBatch, neededBytes = 0): void {
     const last = this.#batches[this.#batches.length - 1];
     assert(
       last === undefined || batch.firstIndex === last.lastIndex + 1,
@@ -52,7 +58,9 @@ export class TailCache {
     );
     this.#batches.push(batch);
     this.#bytes += batch.bytes.length;
-    while (this.#head < this.#batches.length - 1 && this.#isTooLarge) this.#evictOldestBatch();
+    while (this.#head < this.#batches.length - 1 && this.#isTooLarge(neededBytes)) {
+      this.#evictOldestBatch();
+    }
     if (this.#head > 1024) {
       this.#batches = this.#batches.slice(this.#head);
       this.#head = 0;
@@ -132,8 +140,10 @@ export class TailCache {
     return parts.length === 0 ? null : { parts, lastIndex: index - 1, bytes };
   }
 
-  get #isTooLarge(): boolean {
-    return this.#bytes > this.#bytesMax || !this.#budgets.fits("tailCache", this.#bytes);
+  #isTooLarge(neededBytes: number): boolean {
+    if (this.#bytes > this.#bytesMax) return true;
+    const restBytes = this.#bytes - this.#batches[this.#head]!.bytes.length;
+    return restBytes >= neededBytes && !this.#budgets.fits("tailCache", this.#bytes);
   }
 
   #evictOldestBatch(): void {

@@ -3,9 +3,11 @@ import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { recordOffset, type RecordParts, TailCache } from "../../../src/core/driver/tail_cache.ts";
 import { TAIL_CACHE_BYTES_KEPT } from "../../../src/base/limits.ts";
+import { MemoryBudgets } from "../../../src/base/runtime/memory_budgets.ts";
 import type { RecordBatch } from "../../../src/core/storage/log/log.ts";
 import { recordHeader } from "../../../src/core/storage/log/record.ts";
 import { createBatch, readBatch } from "../../../src/tools/testing/log_batches.ts";
+import { ManualMemory } from "../../kit/manual_memory.ts";
 import { fc } from "../../kit/fast_check.ts";
 
 const RECORD_BYTES = 144;
@@ -61,6 +63,21 @@ describe("TailCache", () => {
     assert.equal(cache.firstIndex, 3_996);
     assert.equal(cache.batchAt(3_995), null);
     assert.equal(cache.batchAt(3_999)?.firstIndex, 3_999);
+  });
+
+  it("keeps the leader's unapplied commands beyond its budget, but not beyond its size", () => {
+    const count = 4_000;
+    const bytes = count * RECORD_BYTES;
+    // A sixteenth of this limit is less than one batch.
+    const budgets = new MemoryBudgets({ nowMs: () => 0 }, new ManualMemory(8 * bytes));
+    const cache = new TailCache(3 * bytes, budgets);
+    const pushWith = (number: number, neededBytes: number): number => {
+      cache.push(batch(1 + number * count, count), neededBytes);
+      return (cache.firstIndex - 1) / count;
+    };
+    assert.deepEqual([1, 2, 3, 4].map((needed, i) => pushWith(i, needed * bytes)), [0, 0, 0, 1]);
+    assert.equal(pushWith(4, 2 * bytes), 3);
+    assert.equal(pushWith(5, 0), 5);
   });
 
   it("releases unneeded batches, but keeps a minimum number of recent bytes", () => {

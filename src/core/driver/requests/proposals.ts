@@ -91,6 +91,11 @@ export class Proposals {
     return this.#inLogCount;
   }
 
+  /** The size of those commands. */
+  get inLogBytes(): number {
+    return this.#inLogBytes;
+  }
+
   get pendingCount(): number {
     return this.waitingCount + this.#inLogCount;
   }
