@@ -10,13 +10,7 @@ import { type ClientHttp2Session, connect } from "node:http2";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import {
-  acquireLock,
-  KeyValueClient,
-  type RaftClient,
-  RaftError,
-  UnknownOutcomeError,
-} from "../../mod.ts";
+import { KeyValueClient, type RaftClient, RaftError, UnknownOutcomeError } from "../../mod.ts";
 import { sqlFetch } from "../../src/server/sql/mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { IS_FULL_RUN, IS_LONG, LOAD_MS_PER_STORE, SEED, shardOf } from "../kit/slice.ts";
@@ -33,7 +27,8 @@ import {
   type StoreName,
 } from "./kit/load_requests.ts";
 import { MemoryGroup, memoryGroupSkip, untilEndOrKill } from "./kit/memory_group.ts";
-import { raftCommand } from "./kit/run_raft.ts";
+import type { OwnProcess } from "./kit/own_process.ts";
+import { assertExit, describeRun, raftCommand, resultOf, startRaft } from "./kit/run_raft.ts";
 import { TestCluster } from "./kit/test_cluster.ts";
 
 const LIMIT_BYTES = 256 * 2 ** 20;
@@ -50,7 +45,7 @@ const BURST_BYTES_MAX = 300_000_000;
 const UPLOADS = /write|grow|values/i;
 
 /** The long load uses the default TTL. The short load shares the machine with many other tests. */
-const LOCK_OPTIONS = IS_LONG ? {} : { ttlMs: 60_000 };
+const LOCK_ARGS = ["lock", "job", "--wait", "5m", ...IS_LONG ? [] : ["--ttl", "60s"]];
 
 /** The codes of errors that no load may cause. */
 const FAULTS = ["internal", "invalid_request", "protocol", "bad_data", "denied"];
@@ -208,11 +203,24 @@ async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<nu
   return count;
 }
 
+/**
+ * Holds a lock until the input of the process ends. The holder needs its own process, because a burst
+ * can block the event loop of this one for many seconds.
+ */
+async function holdLock(cluster: TestCluster): Promise<OwnProcess> {
+  const args = [...LOCK_ARGS, "--endpoints", cluster.endpoints.join(",")];
+  const holder = startRaft(args, { environment: cluster.variables });
+  const look = () => holder.output.stdout.length > 0 || !holder.isRunning || null;
+  await eventually({ what: "the lock's token", look });
+  return holder;
+}
+
 async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[]): Promise<void> {
   const loaded = new LoadedCluster(store, cluster);
   await loaded.start();
   const { raft, store: keys } = await cluster.client();
-  const lock = store === "typed" ? null : await acquireLock(keys, "lock", LOCK_OPTIONS);
+  const holder = store === "typed" ? null : await holdLock(cluster);
+  await using _ = { [Symbol.asyncDispose]: async () => await holder?.kill() };
   // The state becomes largest if it grows first, while the nodes have compiled little code.
   const freeMemory = await fillMemory(store, raft);
   const plannedRounds = planRounds(store, new Prng(SEED).fork(store));
@@ -223,12 +231,13 @@ async function runLoad(store: StoreName, cluster: TestCluster, rounds: string[])
     const plans = plannedRounds.next().value;
     rounds.push(JSON.stringify(plans));
     await Promise.all(plans.map((plan) => loaded.runBurst(plan)));
-    assert.ok(!lock?.lost.aborted, `the lock was lost: ${lock?.lost.reason}`);
+    if (holder?.isRunning === false) assert.fail(describeRun(await resultOf(holder, LOCK_ARGS)));
   }
 
-  if (lock !== null) {
-    await keys.keepLeaseAlive(lock.leaseId);
-    await lock.release();
+  if (holder !== null) {
+    assertExit(await cluster.run(["lock", "show", "job", "--timeout", "5m"]), 0);
+    holder.endInput();
+    assertExit(await resultOf(holder, LOCK_ARGS), 0);
   }
   if (store === "keys") await keys.deletePrefix("grown/");
   const kinds = Object.keys(REQUEST_KINDS[store]).filter((kind) => !/watch$/i.test(kind));
