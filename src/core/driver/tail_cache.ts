@@ -29,7 +29,10 @@ export class TailCache {
   #head = 0;
   #bytes = 0;
 
-  /** The cache stays within `bytesMax` and its budget, except that it always keeps the last batch. */
+  /**
+   * The cache stays within `bytesMax`, except that it always keeps the last batch. Only the leader's
+   * unapplied commands may exceed its budget.
+   */
   constructor(bytesMax: number, budgets: MemoryBudgets = NO_BUDGETS) {
     assert(bytesMax > 0, () => `the cache size ${bytesMax} is not positive`);
     this.#bytesMax = bytesMax;
