@@ -224,7 +224,7 @@ export class EventMerger {
       term > this.#lastElectionTerm;
     if (term <= this.#lastReportedTerm && !isLateElection) return [];
     this.#lastReportedTerm = term;
-    this.#leaderlessNodes.clear();
+    if (!isLateElection) this.#leaderlessNodes.clear();
     if (!isElection) {
       const message = `node ${nodeId} follows node ${leader}, the leader of term ${term}`;
       return [{ event: "leader", message, fields: { leader, term, follower: nodeId } }];

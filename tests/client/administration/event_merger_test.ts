@@ -110,14 +110,16 @@ describe("EventMerger", () => {
 
   it("reports an election once, even if a follower's report was taken before it", () => {
     const merger = new EventMerger();
-    const report = (nodeId: number): unknown[] => {
+    const report = (nodeId: number, name = "leader"): unknown[] => {
       const details = JSON.stringify({ term: 2, leader: 1 });
-      const event = { number: NOW_MS, ageMs: 0, name: "leader", message: "Said", details };
+      const event = { number: NOW_MS, ageMs: 0, name, message: "Said", details };
       merger.add({ nodeId, events: [event] }, NOW_MS);
       return merger.take().map(({ fields }) => fields);
     };
     assert.deepEqual(report(2), [{ leader: 1, term: 2, follower: 2 }]);
+    assert.equal(report(2, "no_leader").length, 1);
     assert.deepEqual(report(1), [{ leader: 1, term: 2 }]);
+    assert.deepEqual(report(3, "no_leader"), [], "the outage was already reported");
     assert.deepEqual([report(3), report(1)], [[], []]);
   });
 

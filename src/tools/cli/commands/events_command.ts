@@ -122,7 +122,8 @@ export const events = declareCommand({
   description: "Each node keeps the last 1,000 events since it started. Recoveries, restores and " +
     "retirements are also kept across restarts. This command collects the events from " +
     "all members, and prints an event once even if several members report it. Times use this " +
-    "machine's clock.\n\nWith --follow, it keeps printing new events until Ctrl-C.",
+    "machine's clock.\n\nWith --follow, it keeps printing new events until Ctrl-C. A new term " +
+    "can then appear twice: first from a follower, and then with the time of its election.",
   examples: {
     "raft events": "print past events",
     "raft events --follow": "print past events, then new ones until Ctrl-C",
