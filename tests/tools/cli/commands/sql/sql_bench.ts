@@ -60,7 +60,9 @@ export class Bench {
       const reply = await send(call, options);
       if (decodeNotRun(reply) !== null) return reply;
       this.callCount += 1;
-      if (!new TextDecoder().decode(call).includes(this.lostWord)) return reply;
+      // A stamp has random letters, so it can contain the word by chance.
+      const withoutStamp = new TextDecoder().decode(call).replace(/"stamp":"[^"]*"/, "");
+      if (!withoutStamp.includes(this.lostWord)) return reply;
       // Release the write lock, as a change of leader would.
       const { baton } = JSON.parse(new TextDecoder().decode(reply));
       await send(
