@@ -35,6 +35,8 @@ const LIMIT_BYTES = 256 * 2 ** 20;
 const MACHINE_PATH = fileURLToPath(new URL("kit/rows_machine.ts", import.meta.url));
 
 const FILL_VALUE_BYTES = 16_384;
+/** The bursts use higher row numbers. */
+const FILL_ROWS_BELOW = -999;
 
 const ROUND_MS = 2_500;
 const CONCURRENCIES = [30, 300, 3_000];
@@ -183,14 +185,12 @@ async function fillMemory(store: StoreName, raft: RaftClient): Promise<() => Pro
     await addUntilRefused((n) => keys.put(`filled/${n}`, value));
     return () => keys.deletePrefix("filled/");
   }
-  // The bursts use other row numbers.
-  const put = (n: number, bytes: number) => raft.propose(putRow(-1_000 - n, bytes));
-  const count = await addUntilRefused((n) => put(n, FILL_VALUE_BYTES));
-  return () => Promise.all(Array.from({ length: count }, (_, n) => put(n, 0)));
+  await addUntilRefused((n) => raft.propose(putRow(FILL_ROWS_BELOW - 1 - n, FILL_VALUE_BYTES)));
+  // A full node may refuse even a short `put`, because that command has added data.
+  return () => raft.propose(Buffer.from(JSON.stringify({ deleteBelow: FILL_ROWS_BELOW })));
 }
 
-/** Returns the number of attempts. */
-async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<number> {
+async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<void> {
   let count = 0;
   // A full leader transfers its leadership, which can leave the outcome of a write unknown.
   const ignoreUnknown = (error: unknown): void => {
@@ -200,7 +200,6 @@ async function addUntilRefused(add: (n: number) => Promise<unknown>): Promise<nu
     for (;;) await add(count++).catch(ignoreUnknown);
   };
   await Promise.all(Array.from({ length: 30 }, () => assert.rejects(fill, { code: "refused" })));
-  return count;
 }
 
 /**
