@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type ArgumentType, type ForeignFunction, loadForeign, loadFunction } from "./foreign.ts";
+import { type ArgumentType, type ForeignFunction, loadFunction } from "./foreign.ts";
 
 const CLOSE_ON_EXEC = 1;
 const SEEK_END = 2;
@@ -63,14 +63,14 @@ export class MemoryFile {
   }
 
   /**
-   * Returns a live, read-only view of the file's start, which is never freed. `length` may exceed the
-   * file's size, but an access beyond that size ends the process.
+   * Returns the address of a read-only mapping of the file's start, which is never freed. `length` may
+   * exceed the file's size, but an access beyond that size ends the process.
    */
-  map(length: number): ArrayBuffer {
+  map(length: number): number {
     const map = requireFunction("mmap", ["i64", "i64", "i32", "i32", "i32", "i64"], "i64");
     const address = map(0, length, PROT_READ, MAP_SHARED, this.descriptor, 0);
     if (address === MAP_FAILED) throw new Error("Cannot map a file in memory");
-    return loadForeign()!.memoryAt(address, length);
+    return address;
   }
 
   close(): void {

@@ -5,6 +5,7 @@
  * @module
  */
 import { MemoryFile } from "../../../base/runtime/shared/memory_file.ts";
+import { allocate, copyMemory } from "../../../base/runtime/shared/sqlite_hook/native_memory.ts";
 import type { ChecksumTable, ChecksumTables } from "../protocol/block_checksums.ts";
 
 const ENTRY_BYTES = Uint32Array.BYTES_PER_ELEMENT;
@@ -39,22 +40,32 @@ class SharedTable implements ChecksumTable {
   }
 }
 
-/** Reads its entries from a memory mapping, because a system call for each page slows a scan. */
+/**
+ * Reads its entries from a memory mapping, because a system call for each page slows a scan.
+ *
+ * It copies each entry instead of viewing the mapping as an array. The garbage collector would count
+ * the whole array as live memory, and let the garbage grow by as much.
+ */
 class MappedTable extends SharedTable {
   readonly #file: MemoryFile;
-  readonly #entries: Uint32Array;
+  readonly #mappingAddress: number;
+  readonly #copy = allocate(ENTRY_BYTES);
+  readonly #copiedEntry = new Uint32Array(this.#copy.bytes.buffer);
   /** The mapped entries that are known to be within the file, which never shrinks. */
   #readableCount = 0;
 
   constructor(file: MemoryFile) {
     super(file);
     this.#file = file;
-    this.#entries = new Uint32Array(file.map(MAPPED_BYTES));
+    this.#mappingAddress = file.map(MAPPED_BYTES);
   }
 
   override get(index: number): number {
-    if (index < this.#readableCount) return this.#entries[index]!;
-    this.#readableCount = Math.min(this.#file.size / ENTRY_BYTES, this.#entries.length);
+    if (index < this.#readableCount) {
+      copyMemory(this.#copy.address, this.#mappingAddress + index * ENTRY_BYTES, ENTRY_BYTES);
+      return this.#copiedEntry[0]!;
+    }
+    this.#readableCount = Math.min(this.#file.size, MAPPED_BYTES) / ENTRY_BYTES;
     return super.get(index);
   }
 }

@@ -13,7 +13,7 @@ import {
   inheritedTable,
 } from "../../../../src/stores/sql/sqlite/shared_tables.ts";
 import { needsLinux } from "../../../kit/tools.ts";
-import { type Child, skip, withChild } from "./child_kit.ts";
+import { type Child, CLOSE, skip, withChild } from "./child_kit.ts";
 
 const options = { skip: skip || needsLinux(), timeout: 120_000 };
 const READ = "SELECT max(a || '') FROM t";
@@ -70,6 +70,20 @@ describe("the page check of a SQLite process", () => {
     symlinkSync(dirname(path), link);
     const child = startWith(join(link, "test.db"));
     assert.equal((await child.run([READ])).checksPages, true);
+  });
+
+  test("does not let the garbage of small reads grow", async (child, { path, startWith }) => {
+    await child.expect([["INSERT INTO t VALUES (printf('%.*c', 30000, 'x'))"]]);
+    const peakBytesOf = async (reader: Child): Promise<number> => {
+      let peakBytes = 0;
+      for (let count = 0; count < 1_500; count += 1) {
+        await reader.run(["SELECT a FROM t", CLOSE]);
+        peakBytes = Math.max(peakBytes, reader.process.residentBytes!());
+      }
+      return peakBytes;
+    };
+    const extraBytes = await peakBytesOf(child) - await peakBytesOf(startWith(path, null));
+    assert.ok(extraBytes < 48 * 2 ** 20, `the check has cost ${extraBytes} bytes`);
   });
 
   test("is inactive without tables", async (_, { path, startWith }) => {
