@@ -69,8 +69,8 @@ export class ProcessPool {
   #failedPurpose: ReaderPurpose | null = null;
   #nextStartMs = 0;
   /**
-   * The latest reader that was started only to share a backlog. No read depends on it, so its failed
-   * start does not set `#failedPurpose`, and is not retried.
+   * The reader that was started only to share a backlog, until its first report. No read depends on
+   * it, so its failed start does not set `#failedPurpose`, and is not retried.
    */
   #optionalReader: Worker | null = null;
   /** The process that repeats a read after a lack of memory, and that read. */
@@ -126,7 +126,7 @@ export class ProcessPool {
     const readers = this.#withPurpose("reads");
     if (leastLoaded !== null) {
       // One process uses only one core. The read does not wait for the second process to start.
-      const mayStart = !this.hasFailedStart && (this.#optionalReader?.hasReported ?? true);
+      const mayStart = !this.hasFailedStart && this.#optionalReader === null;
       if (readers.length === 1 && mayStart) this.#optionalReader = this.#addReader("reads");
       return leastLoaded;
     }
@@ -310,6 +310,7 @@ export class ProcessPool {
         if (worker.hasReported) recordRunTime(worker, ranMs);
         else this.#failedPurpose = null;
         worker.hasReported = true;
+        if (worker === this.#optionalReader) this.#optionalReader = null;
         // A short queue keeps slow tasks from being sent and skipped many times.
         const tasksMax = report.status === "skipped" ? 1 : worker.tasksMax + 1;
         worker.tasksMax = Math.min(tasksMax, TASKS_PER_PROCESS_MAX);

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { collectGarbage } from "../../../../src/base/runtime/shared/process/collect_garbage.ts";
 import { ProcessPool } from "../../../../src/stores/sql/leader/process_pool.ts";
 import type {
   PipelineCall,
@@ -83,6 +85,23 @@ describe("ProcessPool", () => {
     assert.equal(pool.hasFailedStart, false);
     load();
     assert.deepEqual(queued(), [60]);
+  });
+
+  // The tasks refer to their calls, and so to the results of any later attempts.
+  it("does not retain a second reader that has exited", async () => {
+    const pools = Array.from({ length: 10 }, () => createPool());
+    const exitedReaders = pools.map(({ load, readers, listenerOf }) => {
+      load();
+      const second = readers()[1]!;
+      listenerOf(second).exited("out of memory");
+      return new WeakRef(second);
+    });
+    // A WeakRef keeps its target until the current task ends.
+    await setImmediate();
+    collectGarbage();
+    const retained = exitedReaders.filter((reader) => reader.deref() !== undefined);
+    // The engine may find a stale reference on its stack.
+    assert.ok(retained.length < pools.length / 2, `${retained.length} readers are retained`);
   });
 });
 
