@@ -17,7 +17,7 @@ function throwInvalidArguments(message: string): never {
  * argument may omit the prefix, and takes precedence over a positional one.
  */
 export function bindArguments(statement: Statement, { args, namedArgs }: Arguments): Bindings {
-  const { parameters, kind } = statement;
+  const { parameters, anonymousNames, kind } = statement;
   if (args.length > parameters.length) {
     const counts = `received ${args.length}, expected ${parameters.length}`;
     throwInvalidArguments(`Too many arguments: ${counts}`);
@@ -37,6 +37,7 @@ export function bindArguments(statement: Statement, { args, namedArgs }: Argumen
     if (value === undefined && kind !== "explain") {
       throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
     }
+    if (anonymousNames?.has(name)) return void positional.push(value ?? null);
     // `node:sqlite` binds `?` by position, and all other parameters by name.
     // `?1` also takes a position, so its value is passed in both ways.
     if (name !== "?") named[name] = value ?? null;
@@ -46,5 +47,6 @@ export function bindArguments(statement: Statement, { args, namedArgs }: Argumen
     throwInvalidArguments(`The statement has no parameter named "${name}"`);
   }
   // Without a `?`, the named values cover every parameter that the statement uses.
-  return parameters.includes("?") ? [named, ...positional] : [named];
+  const hasAnonymous = anonymousNames !== undefined || parameters.includes("?");
+  return hasAnonymous ? [named, ...positional] : [named];
 }

@@ -40,6 +40,8 @@ const ADDITIONS = [
   AFTER_PRAGMA_TABLE,
 ];
 const ADDED_TEXT = new RegExp(ADDITIONS.map(({ source }) => source).join("|"), "g");
+/** Any text from `markAnonymous`. */
+const ANONYMOUS_PARAMETER = /\?\/\*raft([?:@$][^*]+)\*\//g;
 
 /**
  * Matches lower-case tokens with one space between them, such as `create table t as select`. It
@@ -61,9 +63,14 @@ export function markAdded(text: string): string {
   return `/*raft<*/${text}/*>raft*/`;
 }
 
+/** Returns a `?` that `originalColumnName` turns back into the parameter `name`. */
+export function markAnonymous(name: string): string {
+  return `?/*raft${name}*/`;
+}
+
 /** Removes the text that rewrites have added from the name of a result column. */
 export function originalColumnName(name: string): string {
-  return restoreQuotes(name.replace(ADDED_TEXT, ""));
+  return restoreQuotes(name.replace(ADDED_TEXT, "").replace(ANONYMOUS_PARAMETER, "$1"));
 }
 
 /**
@@ -216,7 +223,7 @@ function wrapPragmaTables(sql: string, readPragma: ReadPragma): string {
  */
 type Replace = (token: string, previous: string, tokens: Tokenizer) => string | null;
 
-function replaceTokens(sql: string, replace: Replace): string {
+export function replaceTokens(sql: string, replace: Replace): string {
   const tokens = new Tokenizer(sql);
   let result = "";
   let copiedEnd = 0;

@@ -9,6 +9,7 @@ import {
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { isAlterColumn } from "./alter_column.ts";
+import { withAnonymousParameters } from "./anonymous_parameters.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
 import { dropTable } from "./drop_table.ts";
@@ -179,7 +180,10 @@ export function describeStatement(connection: Connection, statement: Statement):
   // Preparing such a pragma would run it.
   const hasEffect = pragma !== null && (pragma.changesConnection || writes);
   const canPrepare = !hasEffect && !isAlterColumn(statement);
-  const rewritten = withVectorSyntax(connection, statement, null);
+  const rewritten = withAnonymousParameters(
+    connection,
+    withVectorSyntax(connection, statement, null),
+  );
   return {
     params: parameters.map((name = "?") => ({ name: name === "?" ? null : name })),
     cols: canPrepare ? connection.withPrepared(rewritten, describeColumns, { isFresh: true }) : [],

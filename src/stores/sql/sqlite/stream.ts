@@ -17,6 +17,7 @@ import {
 } from "../protocol/sql_process.ts";
 import { classifyHead, mayBegin } from "../text/statement_head.ts";
 import { TransactionGuard } from "../protocol/transaction_guard.ts";
+import { withAnonymousParameters } from "./anonymous_parameters.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
 import type { Database } from "./database.ts";
@@ -544,7 +545,7 @@ export class Stream {
           (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
         );
         const run = this.#isTrace ? traceQuery : runStatement;
-        return run(connection, rewritten, { input, encoder });
+        return run(connection, withAnonymousParameters(connection, rewritten), { input, encoder });
       });
     } catch (error) {
       encoder.freeBytes = freeBytes;
