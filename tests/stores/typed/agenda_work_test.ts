@@ -17,8 +17,10 @@ import type {
 } from "../../../src/core/state_machine/machine_agenda.ts";
 import type { StampContext } from "../../../src/core/state_machine/machine_stamping.ts";
 import { WorkControl } from "../../../src/stores/typed/leader/work_control.ts";
+import { listWork } from "../../../src/stores/typed/leader/work_list.ts";
 import { decodeResponse, encodeRequest } from "../../../src/stores/typed/messages.ts";
 import { INTERNAL } from "../../../src/stores/typed/operations.ts";
+import { Agenda } from "../../../src/stores/typed/state/agenda.ts";
 import type { TypedMachine } from "../../../src/stores/typed/typed_machine.ts";
 
 const [START_MS, HOUR_MS, YEAR_MS] = [1.8e12, 3.6e6, 365 * 8.64e7];
@@ -414,6 +416,63 @@ describe("format 14", () => {
     assert.equal(entries, 2);
     const attempts = replica.items({ state: "failed" }).map(({ attempts }) => attempts);
     assert.deepEqual(attempts, [1, ...Array(10).fill(2)]);
+  });
+});
+
+describe("the list of one name", () => {
+  it("reads each item a fixed number of times for all its pages, while other work changes", async () => {
+    const readsPerItem = async (count: number): Promise<number> => {
+      const replica = new Replica();
+      replica.plan({ charges: Array(count).fill("ada") });
+      replica.fire();
+      let reads = 0;
+      const effects = { withProgress: (item: WorkItem) => item };
+      const leader = { readBarrier: () => Promise.resolve() } as never;
+      const control = new WorkControl(leader, replica.machine.agenda, effects as never);
+      const iterator = Object.getPrototypeOf(new Map().values());
+      const { next } = iterator;
+      const ids: string[] = [];
+      while (ids.length < count) {
+        replica.plan({}, { afterMs: HOUR_MS, key: "other" });
+        iterator.next = function () {
+          reads += 1;
+          return next.call(this);
+        };
+        const call = { action: "list_work", name: "charge", skip: ids.length, limit: 10 };
+        const page = await listWork(leader, control, call).finally(() => iterator.next = next);
+        assert.equal(page.total, count);
+        ids.push(...page.items.map(({ id }) => id));
+      }
+      assert.deepEqual(ids, replica.ids({ name: "charge" }));
+      return reads / count;
+    };
+    const [small, large] = [await readsPerItem(50), await readsPerItem(200)];
+    assert.ok(large <= small, `the reads per item grew from ${small} to ${large}`);
+  });
+
+  it("shows each change of an item with that name", () => {
+    const agenda = new Agenda();
+    const request = { name: "a", input: "1", timeMs: 1 };
+    const timer = { ...request, key: "k", deadlineMs: 2 };
+    const effect = { ...request, id: "e", seed: "s" };
+    const work = { item: effect, failedAtMs: 3, error: "Broken" };
+    const changes = [
+      () => agenda.commit({ timers: new Map([["k", timer]]) }, null),
+      () => agenda.commit({ effects: new Map([["e", effect]]) }, null),
+      () => agenda.setMarks(effect, 1, null),
+      () => agenda.commit({ failed: new Map([["e", work]]) }, null),
+      () => agenda.commit({ effects: new Map([["e", null]]) }, null),
+      () => agenda.commit({ failed: new Map([["e", null]]) }, null),
+      () => agenda.commit({ timers: new Map([["k", { ...timer, name: "b" }]]) }, null),
+      () => agenda.commit({ timers: new Map([["k", timer]]) }, null),
+      () => agenda.restore([]),
+    ];
+    for (const change of changes) {
+      change();
+      const timers = [...agenda.timers.values()].filter(({ name }) => name === "a");
+      const expected = [...agenda.failed.values(), ...agenda.effects.values(), ...timers];
+      assert.deepEqual(agenda.entriesNamed("a"), expected, `${change}`);
+    }
   });
 });
 

@@ -32,25 +32,26 @@ export async function listWork(
   control: WorkControl,
   call: OperatorCall,
 ): Promise<WorkPage> {
-  const { id, name, state } = call;
+  const { id, state } = call;
+  // A name of another type equals no item's name.
+  const name = call.name as string | undefined;
   const skip = Number(call.skip ?? 0);
   const limit = Math.min(Number(call.limit ?? 0), WORK_PAGE_ITEMS_MAX);
   const lengthMax = id === undefined ? TEXT_LENGTH_MAX : PAGE_LENGTH_MAX;
   await leader.readBarrier();
-  const { isEnabled, counts, droppedCount, pause } = control.work;
+  const { isEnabled, droppedCount, pause } = control.work;
   const summary = { isEnabled, droppedCount, pause };
-  const count = counts.failed + counts.effects + counts.timers;
+  const count = control.work.count(name);
   const items: WorkPage["items"][number][] = [];
-  const isFiltered = (id ?? name ?? state) !== undefined;
-  // Without a filter, the items of earlier pages need not be examined.
+  const isFiltered = (id ?? state) !== undefined;
+  // Without an id or a state, the items of earlier pages need not be examined.
   const start = !isFiltered && skip > 0 ? Math.min(Math.floor(skip), count) : 0;
   let [examined, total, pageLength] = [start, start, 0];
-  for (const item of control.list(start)) {
+  for (const item of control.list(name, start)) {
     // The list is live, so a timer that schedules itself again could extend it forever.
     if (++examined > count) break;
     if (examined % SLICE_ITEMS === 0) await nextTurn(leader.clock);
-    const isSelected = (id ?? item.id) === item.id && (name ?? item.name) === item.name &&
-      (state ?? item.state) === item.state;
+    const isSelected = (id ?? item.id) === item.id && (state ?? item.state) === item.state;
     if (!isSelected || ++total <= skip) continue;
     if (items.length < limit && pageLength < PAGE_LENGTH_MAX) {
       const [key, input] = [
