@@ -442,6 +442,14 @@ struct Query {
       revision @18 :UInt64;
       # `key`, `end` and `revision` have the same meaning as in Range.
     }
+
+    lockKeys :group {
+      # Reads the keys of a range that may belong to a lock or to a job of `raft once`, in ascending
+      # order and without their values. The result is a range. Release 0.12.0 lacks this query.
+
+      key @19 :Data;
+      end @20 :Data;
+    }
   }
 }
 

@@ -776,6 +776,22 @@ export class Query_Copy extends __S {
     setRevision(value: bigint): void { __S.setUint64(8, value, this); }
     override toString(): string { return "Query_Copy_" + super.toString(); }
 }
+export class Query_LockKeys extends __S {
+    static override readonly _capnp = { displayName: "lockKeys", id: "ea903b98fe1a4e97", size: new __O(16, 2) };
+    adoptKey(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownKey(): capnp.Orphan<capnp.Data> { return __S.disown(this.getKey()); }
+    getKey(): capnp.Data { return __S.getData(0, this); }
+    hasKey(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initKey(length: number): capnp.Data { return __S.initData(0, length, this); }
+    setKey(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    adoptEnd(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(1, this)); }
+    disownEnd(): capnp.Orphan<capnp.Data> { return __S.disown(this.getEnd()); }
+    getEnd(): capnp.Data { return __S.getData(1, this); }
+    hasEnd(): boolean { return !__S.isNull(__S.getPointer(1, this)); }
+    initEnd(length: number): capnp.Data { return __S.initData(1, length, this); }
+    setEnd(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(1, this)); }
+    override toString(): string { return "Query_LockKeys_" + super.toString(); }
+}
 export const Query_Which = {
     GET: 0,
     LIST: 1,
@@ -787,6 +803,7 @@ export const Query_Which = {
     ACCESS: 7,
     QUOTA: 8,
     COPY: 9,
+    LOCK_KEYS: 10,
 } as const;
 export type Query_Which = (typeof Query_Which)[keyof typeof Query_Which];
 export class Query extends __S {
@@ -800,6 +817,7 @@ export class Query extends __S {
     static readonly ACCESS = Query_Which.ACCESS;
     static readonly QUOTA = Query_Which.QUOTA;
     static readonly COPY = Query_Which.COPY;
+    static readonly LOCK_KEYS = Query_Which.LOCK_KEYS;
     static override readonly _capnp = { displayName: "Query", id: "b373d96a5c0f9514", size: new __O(16, 2) };
     getGet(): Query_Get {
         __S.testWhich("get", __S.getUint16(0, this), 0, this);
@@ -886,6 +904,16 @@ export class Query extends __S {
     }
     isCopy(): boolean { return __S.getUint16(0, this) === 9; }
     setCopy(): void { __S.setUint16(0, 9, this); }
+    getLockKeys(): Query_LockKeys {
+        __S.testWhich("lockKeys", __S.getUint16(0, this), 10, this);
+        return __S.getAs(Query_LockKeys, this);
+    }
+    initLockKeys(): Query_LockKeys {
+        __S.setUint16(0, 10, this);
+        return __S.getAs(Query_LockKeys, this);
+    }
+    isLockKeys(): boolean { return __S.getUint16(0, this) === 10; }
+    setLockKeys(): void { __S.setUint16(0, 10, this); }
     override toString(): string { return "Query_" + super.toString(); }
     which(): Query_Which { return __S.getUint16(0, this) as Query_Which; }
 }

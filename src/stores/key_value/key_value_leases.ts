@@ -42,7 +42,7 @@ function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-function createOrderedMap<Value>(): OrderedMap<Value> {
+export function createOrderedMap<Value>(): OrderedMap<Value> {
   return new BTree<string, Value>(undefined, compareStrings);
 }
 

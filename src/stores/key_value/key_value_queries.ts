@@ -15,6 +15,7 @@ import type {
   KvGet,
   KvHistoryQuery,
   KvItem,
+  KvKeys,
   KvLease,
   KvLeaseQuery,
   KvLeasesQuery,
@@ -26,6 +27,7 @@ import type {
   KvResult,
   KvTransaction,
 } from "../../core/wire/messages/kv_messages.ts";
+import { PLAIN_RANGE } from "../../core/wire/messages/kv_messages.ts";
 import { formatEtcdId } from "../../core/wire/messages/etcd_id.ts";
 import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
@@ -71,6 +73,8 @@ export function runKeyValueQuery(
       return queryLease(data, query, { revision, nowMs });
     case "leases":
       return queryLeases(data, query, { revision, nowMs });
+    case "lockKeys":
+      return queryLockKeys(table, query.keys);
     case "range":
     case "transaction":
     case "history":
@@ -102,6 +106,13 @@ function* queryList(table: KeyValueTable, query: KvList, revision: Index): LongW
   // The page size of a list counts no overhead per entry.
   const { entries, more } = yield* queryRange(table, rangeOfList(query), { entryBytes: 0 });
   return { type: "list", revision, items: entries, more };
+}
+
+function queryLockKeys(table: KeyValueTable, keys: KvKeys): KvResult | LongWork<KvResult> {
+  const fault = keysFault(keys);
+  if (fault !== null) return invalidResult(fault);
+  const range = { ...PLAIN_RANGE, keys, withValues: false };
+  return queryRange(table, range, { ids: table.walkLockKeys(keys) });
 }
 
 function queryHistory(

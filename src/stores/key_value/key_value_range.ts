@@ -15,7 +15,12 @@ import type {
 } from "../../core/wire/messages/kv_messages.ts";
 import { comesBefore } from "../../core/state_machine/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
-import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
+import {
+  type EntryId,
+  type KeyValueEntry,
+  type KeyValueTable,
+  NO_ENTRY,
+} from "./key_value_table.ts";
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
@@ -54,6 +59,8 @@ interface RangeOptions {
   readonly isWhole?: boolean;
   /** Counts the keys of a range that exceeds its limit. Default: the table. */
   readonly counter?: Pick<KeyValueTable, "countIn">;
+  /** The entries to examine, in key order. Default: all entries of the range. */
+  readonly ids?: Iterable<EntryId>;
 }
 
 /** True if a result lacks entries that the range has requested. */
@@ -68,7 +75,7 @@ export function isCutShort({ limit }: KvRange, { entries, more }: KvRangeResult)
 export function* queryRange(
   table: KeyValueTable,
   range: KvRange,
-  { bytesMax = Infinity, entryBytes = ENTRY_BYTES, isWhole = false, counter = table }:
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES, isWhole = false, counter = table, ids }:
     RangeOptions = {},
 ): LongWork<KvRangeResult> {
   const { keys, revision, order, countOnly } = range;
@@ -85,7 +92,7 @@ export function* queryRange(
   let lastKept: KeyValueEntry | undefined;
   let matching = 0;
   let count = 0;
-  for (const id of table.walk(keys, revision, isByKey && order.descending)) {
+  for (const id of ids ?? table.walk(keys, revision, isByKey && order.descending)) {
     yield;
     if (id === NO_ENTRY) continue;
     count += 1;

@@ -183,6 +183,7 @@ class KeyValueAuthorizer implements MachineAuthorizer, AccessChecks {
         return this.readEverything();
       case "range":
       case "copy":
+      case "lockKeys":
         return this.checkKeyRange("read", query.keys);
       case "transaction":
         return traitsOf(query).permission(query, this);

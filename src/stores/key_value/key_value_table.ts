@@ -34,6 +34,7 @@ import { KeyCursor, KeyOrder, type KeyRun } from "./key_order.ts";
 import { endOfRange, isOneKey } from "../../client/key_value/key_range.ts";
 import { type ChangeOp, KeyValueHistory } from "./key_value_history.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
+import { LockKeys } from "./lock_keys.ts";
 
 export { type EntryId, type KeyValueEntry, NO_ENTRY };
 
@@ -91,6 +92,7 @@ export class KeyValueTable {
   #pages = new EntryPages();
   #keyIndex = new KeyIndex(this.#pages);
   #keyOrder = new KeyOrder(this.#pages);
+  #lockKeys = new LockKeys(this.#pages);
   /** Empty until recording starts with cluster format 3. */
   readonly history: KeyValueHistory = new KeyValueHistory({
     pages: this.#pages,
@@ -211,6 +213,9 @@ export class KeyValueTable {
       const id = this.#insert(key, value, fields);
       if (this.history.isOn) this.#pages.setChange(id, this.history.created(id, revision));
     } else {
+      // The key can gain or lose a lease.
+      this.#lockKeys.remove(found);
+      this.#lockKeys.add(found, attachment);
       const range = { valueStart: 0, valueEnd: value.length };
       this.#overwrite(found, value, range, revision, attachment);
     }
@@ -241,6 +246,7 @@ export class KeyValueTable {
     this.#writeFieldsAndHash(id, sum, fields);
     this.#keyIndex.add(keyHash, id);
     this.#keyOrder.add(id);
+    this.#lockKeys.add(id, null);
     return true;
   }
 
@@ -278,6 +284,7 @@ export class KeyValueTable {
       this.#fillReusedFields(createRevision, revision, version, attachment),
     );
     this.#keyOrder.addSorted(id);
+    this.#lockKeys.add(id, attachment);
     if (this.#unindexedRestoredIds.push(id) === RESTORE_GROUP_KEYS) this.#indexRestoredEntries();
   }
 
@@ -312,6 +319,7 @@ export class KeyValueTable {
     this.#contentBytes -= pages.contentBytes(id);
     this.#subtractHash(id);
     this.#keyIndex.remove(pages.keyHash(id), id);
+    this.#lockKeys.remove(id);
     if (this.history.isOn) this.history.removing(id, op, revision);
     else this.#keyOrder.remove(id);
   }
@@ -332,6 +340,7 @@ export class KeyValueTable {
     this.#pages = new EntryPages();
     this.#keyIndex = new KeyIndex(this.#pages);
     this.#keyOrder = new KeyOrder(this.#pages);
+    this.#lockKeys = new LockKeys(this.#pages);
     this.#views = [];
     this.#hash = 0;
     this.#emptyValuesHash = 0;
@@ -376,6 +385,11 @@ export class KeyValueTable {
     } finally {
       pages.letGo();
     }
+  }
+
+  /** Like `walk`, but visits only the current keys that may belong to a lock or a job. */
+  *walkLockKeys(keys: KvKeys): Generator<EntryId, void> {
+    for (const key of this.#lockKeys.keysIn(keys)) yield this.find(key);
   }
 
   /** About ten times faster than counting with `walk`, because it ignores the key order. */
@@ -468,6 +482,7 @@ export class KeyValueTable {
     this.#writeFieldsAndHash(id, this.#pages.writeValue(id, value), written);
     this.#keyIndex.add(keyHash, id);
     this.#keyOrder.add(id);
+    this.#lockKeys.add(id, attachment);
     return id;
   }
 

@@ -506,6 +506,7 @@ export const kvQueries: readonly KvQuery[] = [
   { type: "history" },
   { type: "access" },
   { type: "quota" },
+  { type: "lockKeys", keys },
 ];
 
 export const kvWatches: readonly KvWatch[] = [

@@ -327,6 +327,11 @@ export interface KvCopyQuery extends Pick<KvRange, "keys" | "revision"> {
   readonly type: "copy";
 }
 
+/** Reads the keys that may belong to a lock or a job, like a range without values. */
+export interface KvLockKeysQuery extends Pick<KvRange, "keys"> {
+  readonly type: "lockKeys";
+}
+
 /** Any read-only request. A transaction that is sent as a query must not contain writes. */
 export type KvQuery =
   | KvGet
@@ -338,7 +343,8 @@ export type KvQuery =
   | KvHistoryQuery
   | KvAccessQuery
   | KvQuotaQuery
-  | KvCopyQuery;
+  | KvCopyQuery
+  | KvLockKeysQuery;
 
 export interface KvWatch {
   readonly keys: KvKeys;

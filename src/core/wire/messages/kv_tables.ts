@@ -217,6 +217,7 @@ const LATER_QUERY_MEMBERS: UnionEncodings<LaterReleaseQuery> = {
   access: group({}),
   quota: group({}),
   copy: group({ keys, revision: integer }),
+  lockKeys: group({ keys }),
 };
 
 export const LATER_QUERIES = unionCodec<LaterReleaseQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);

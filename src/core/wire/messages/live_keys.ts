@@ -105,6 +105,7 @@ export interface LiveJob {
 export interface LiveLocks {
   readonly locks: readonly LiveLock[];
   readonly jobs: readonly LiveJob[];
+  /** The keys that were examined. The store omits those that cannot belong to a lock or a job. */
   readonly scannedKeys: number;
   /** False if the scan reached a limit before the last key of the prefix. */
   readonly isComplete: boolean;

@@ -1,6 +1,6 @@
 /**
- * Finds the locks and the `once` jobs below a prefix. Their keys can have any prefix, so this scans
- * the names of all keys. It reads no key outside the prefix, which the caller has authorized.
+ * Finds the locks and the `once` jobs below a prefix. It scans the keys that the store has indexed
+ * for this purpose. It reads no key outside the prefix, which the caller has authorized.
  *
  * @module
  */
@@ -63,9 +63,10 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   const jobNames: string[] = [];
   let scannedKeys = 0;
   let stoppedAt: Uint8Array | null = null;
-  scan: for await (
-    const entries of scanPrefixPages(scanner.client, prefix, () => scanner.options)
-  ) {
+  const pages = scanPrefixPages(scanner.client, prefix, () => scanner.options, {
+    onlyLockKeys: true,
+  });
+  scan: for await (const entries of pages) {
     for (const entry of entries) {
       if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isPastDeadline()) {
         stoppedAt = entry.key;

@@ -100,6 +100,7 @@ export function queries({ kept }: Leases): ByType<KvQuery> {
     list: ["read", { prefix: key, after: NONE, limit: 0, withValues: true }],
     range: ["read", { ...PLAIN_RANGE, keys }],
     copy: ["read", { keys, revision: 0 }],
+    lockKeys: ["read", { keys }],
     transaction: ["read", { compares: [], then: [{ ...PLAIN_RANGE, keys }], else: [] }],
     lease: ["read", { leaseId: kept, after: NONE, limit: 0 }],
     leases: ["readAll", { afterId: 0, limit: 0 }],
