@@ -24,6 +24,7 @@ import {
 import {
   type EntryId,
   EntryPages,
+  HEAP,
   type KeyValueEntry,
   type MemoryDemand,
   type MemoryPool,
@@ -34,7 +35,7 @@ import { KeyCursor, KeyOrder, type KeyRun } from "./key_order.ts";
 import { endOfRange, isOneKey } from "../../client/key_value/key_range.ts";
 import { type ChangeOp, KeyValueHistory } from "./key_value_history.ts";
 import type { KeyAttachment } from "./key_value_leases.ts";
-import { LockKeys } from "./lock_keys.ts";
+import { copiedBytesOf, LockKeys } from "./lock_keys.ts";
 
 export { type EntryId, type KeyValueEntry, NO_ENTRY };
 
@@ -147,9 +148,10 @@ export class KeyValueTable {
     return this.#pages.bytes;
   }
 
-  /** The memory of the entries, the index, the key order and the history, plus `deletionBytes`. */
+  /** The memory of the entries, the indexes, the key order and the history, plus `deletionBytes`. */
   get memoryBytes(): number {
-    return this.#pages.bytes + this.#keyIndex.bytes + this.history.ringBytes + this.deletionBytes;
+    const indexBytes = this.#keyIndex.bytes + this.#lockKeys.bytes;
+    return this.#pages.bytes + indexBytes + this.history.ringBytes + this.deletionBytes;
   }
 
   /** The new memory that a deletion of all keys would need, because the history records each key. */
@@ -166,6 +168,8 @@ export class KeyValueTable {
     if (isNew) {
       const indexPool = this.#keyIndex.poolOf(hashKey(HASH_SEED, key));
       demands.push({ pool: indexPool, amount: 1 }, { pool: this.#deletionPool, amount: 1 });
+      const copiedBytes = copiedBytesOf(key);
+      if (copiedBytes > 0) demands.push({ pool: HEAP, amount: copiedBytes });
     }
     if (isNew || pending.mayMove || !pages.fits(found, valueBytes)) {
       demands.push(pages.demandOf("entry", key.length, valueBytes));

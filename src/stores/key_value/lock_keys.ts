@@ -12,10 +12,21 @@ import { createOrderedMap, type KeyAttachment } from "./key_value_leases.ts";
 
 /** The name of a queue entry ends with the id of its lease. */
 const QUEUE_ENTRY = /\/-?[0-9a-f]+$/;
-/** The last four bytes of a job's record. Comparing one word keeps other puts fast. */
-const RECORD_END = bigEndianWord(fromByteString("once"), 0, 4);
+const RECORD_END = fromByteString(".once");
+/** Comparing only this word at first keeps other puts fast. */
+const RECORD_LAST_WORD = bigEndianWord(RECORD_END, 1, RECORD_END.length);
+/** The memory of a name in the index, apart from its characters. */
+const NAME_BYTES = 80;
+
+/** Returns the memory that the index needs for a key, unless the key's lease already has the name. */
+export function copiedBytesOf(key: Uint8Array): number {
+  const isRecord = RECORD_END.every((byte, at) => key.at(at - RECORD_END.length) === byte);
+  return isRecord ? NAME_BYTES + key.length : 0;
+}
 
 export class LockKeys {
+  /** The memory of the copied names. */
+  bytes = 0;
   readonly #pages: EntryPages;
   readonly #names = createOrderedMap<null>();
 
@@ -25,12 +36,16 @@ export class LockKeys {
 
   add(id: EntryId, attachment: KeyAttachment | null): void {
     const name = this.#indexedName(id, attachment);
-    if (name !== null) this.#names.set(name, null);
+    if (name === null) return;
+    this.#names.set(name, null);
+    this.bytes += copiedBytesOf(this.#pages.key(id));
   }
 
   remove(id: EntryId): void {
     const name = this.#indexedName(id, this.#pages.attachmentOf(id));
-    if (name !== null) this.#names.delete(name);
+    if (name === null) return;
+    this.#names.delete(name);
+    this.bytes -= copiedBytesOf(this.#pages.key(id));
   }
 
   /** Yields the keys of a range in ascending order. */
@@ -48,6 +63,7 @@ export class LockKeys {
     if (attachment?.leaseId && QUEUE_ENTRY.test(attachment.key)) return attachment.key;
     const pages = this.#pages;
     const lastWord = pages.keyWord(id, Math.max(0, pages.keyBytes(id) - 4));
-    return lastWord === RECORD_END ? toByteString(pages.key(id)) : null;
+    const isRecord = lastWord === RECORD_LAST_WORD && copiedBytesOf(pages.key(id)) > 0;
+    return isRecord ? toByteString(pages.key(id)) : null;
   }
 }

@@ -10,8 +10,9 @@ import { decodeKvQuery } from "../../../../src/core/wire/messages/kv_request_dec
 import type { LiveLocks } from "../../../../src/core/wire/messages/live_keys.ts";
 import { KeyNames } from "../../../../src/server/pages/keys/key_names.ts";
 import { scanLocks } from "../../../../src/server/pages/keys/lock_scan.ts";
-import { EntryPages } from "../../../../src/stores/key_value/entry_pages.ts";
+import { EntryPages, HEAP } from "../../../../src/stores/key_value/entry_pages.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
+import { KeyValueTable, NO_ENTRY } from "../../../../src/stores/key_value/key_value_table.ts";
 import { allChunks, asyncChunks } from "../../../core/state_machine/async_chunks.ts";
 import { bytes, textOf } from "../../../stores/key_value/watched_replica.ts";
 import { StoreProposer } from "../../../tools/cli/store_proposer.ts";
@@ -79,13 +80,30 @@ describe("the search for locks and jobs", () => {
 });
 
 describe("the index of lock keys", () => {
+  it("counts its copy of a job's name as memory of the keys", () => {
+    const name = "x".repeat(10_000);
+    const tableWith = (key: string): KeyValueTable => {
+      const table = new KeyValueTable();
+      table.put(bytes(key), { found: NO_ENTRY, value: bytes("v"), revision: 1, attachment: null });
+      return table;
+    };
+    const [job, other] = [tableWith(`${name}.once`), tableWith(`${name}nonce`)];
+    assert.ok(job.memoryBytes - other.memoryBytes > name.length);
+    const growthOf = (key: string): number =>
+      other.demandsOfPut(bytes(key), 1, { mayMove: false, pendingValueBytes: undefined }).find((
+        { pool },
+      ) => pool === HEAP)
+        ?.amount ?? 0;
+    assert.ok(growthOf("new.once") > growthOf("new/once"));
+  });
+
   it("follows each change of a key, and is rebuilt from a snapshot", async () => {
     const proposer = new StoreProposer();
     const store = new KeyValueClient(proposer);
     const { id: leaseId } = await store.grantLease(60_000);
     const leased = { lifetime: { type: "lease", leaseId } } as const;
     for (const key of ["a/1", "a/2", "a/3", "a/name"]) await store.put(key, "v", leased);
-    for (const key of ["a/4", "a/5", "b.once", "c.once", "c"]) await store.put(key, "v");
+    for (const key of ["a/4", "a/5", "b.once", "c.once", "nonce"]) await store.put(key, "v");
     await store.put("a/1", "loses its lease");
     await store.put("a/2", "moves".repeat(100), leased);
     await store.put("a/4", "gains a lease", leased);
