@@ -16,8 +16,11 @@ import { markAnonymous, replaceTokens } from "./rewrite_statement.ts";
 const PARAMETERS_MIN = 1_000;
 /** SQLite rejects some other forms, and `?` would hide that error. */
 const VALID_NAME = /^[?:@$][\p{L}\w]+$/u;
-/** A quoted name such as `":a"` can refer to a result column that is named after a parameter. */
-const QUOTED_PARAMETER = /^["`[].*[?:@$]/s;
+/**
+ * A result column can be named after a parameter. A statement refers to it by a name such as `":a"`,
+ * in any kind of quotes, or without a name in a natural join.
+ */
+const REFERS_TO_PARAMETER = /^["'`[].*[?:@$]|^natural$/is;
 
 /** Returns an equivalent statement, in which each parameter keeps its position. */
 export function withAnonymousParameters(connection: Connection, statement: Statement): Statement {
@@ -49,7 +52,7 @@ function findReplaceableNames({ sql, parameters }: Statement): Set<string> {
   const tokens = new Tokenizer(sql);
   let position = 0;
   for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    if (QUOTED_PARAMETER.test(token)) return new Set();
+    if (REFERS_TO_PARAMETER.test(token)) return new Set();
     if (!"?:@$#".includes(token[0]!)) continue;
     if (seen.has(token)) {
       names.delete(token);

@@ -60,9 +60,12 @@ describe("a statement with many named parameters", () => {
     { skip },
     withChild(async (_, { start }) => {
       const heads = [
-        "SELECT :a, :a + @b /* b */, ?, $c AS c, :é, $d::e, ':f', :g",
+        "SELECT :a, :a + @b /* b */, ?, $c AS c, :é, $d::e, :g",
         "SELECT * FROM (SELECT :a, :A) NATURAL JOIN (SELECT :b)",
         'SELECT ":a" AS a FROM (SELECT :a)',
+        "SELECT * FROM (SELECT 1 AS ':a', :a)",
+        "SELECT * FROM (SELECT :a) JOIN named USING (':a')",
+        "SELECT v FROM named NATURAL JOIN (SELECT :a)",
         "SELECT * FROM (SELECT 1 + :a UNION SELECT 0 ORDER BY 1 + :a)",
         "SELECT changes() + :a",
         "SELECT ?1, ?2, ?1, ?3",
@@ -79,6 +82,7 @@ describe("a statement with many named parameters", () => {
         const filter = `WHERE 15 IN (${names(count)})`;
         const { results } = await start("allow").run([
           "BEGIN",
+          `CREATE TABLE named AS SELECT 1 AS ":a", 'one' AS v UNION SELECT 2, 'two'`,
           ...heads.map((head) => withPositions(`${head} ${filter}`)),
           withPositions(`INSERT INTO t SELECT :a ${filter} RETURNING a, :b IS NULL`),
           "SELECT * FROM u",
