@@ -83,6 +83,8 @@ function importSubject(variant: Variant, found: (error: unknown) => void): Simul
   return {
     olderChance: 0,
     begin: (given) => void (context = given),
+    // Frequent faults can prevent every import, so the clients continue after the faults.
+    unfinished: () => checker.reported.values().some(Boolean) ? null : "no import has succeeded",
     hire: (options) => new Importers(options, checker, context, variant),
     createMachine: (id) => {
       const node = context.cluster.nodes[id - 1]!;
