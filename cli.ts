@@ -6,12 +6,12 @@
 import {
   applyEngineSettings,
   restoreJitThresholds,
-} from "./src/base/runtime/shared/process/engine_settings.ts";
-import { exitOnSignalsIfFirstProcess } from "./src/base/runtime/shared/process/first_process.ts";
-import { sourceVersion } from "./src/base/runtime/shared/process/source_version.ts";
-import { startTrimmedBinary } from "./src/base/runtime/shared/modules/trimmed_binary.ts";
-import { exitOnUncaughtErrors } from "./src/base/runtime/shared/process/uncaught_errors.ts";
-import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/process/unsupported_runtime.ts";
+} from "./src/cli/host/process/engine_settings.ts";
+import { exitOnSignalsIfFirstProcess } from "./src/cli/host/process/first_process.ts";
+import { sourceVersion } from "./src/cli/host/process/source_version.ts";
+import { startTrimmedBinary } from "./src/cli/host/modules/trimmed_binary.ts";
+import { exitOnUncaughtErrors } from "./src/cli/host/process/uncaught_errors.ts";
+import { exitIfRuntimeUnsupported } from "./src/cli/host/process/unsupported_runtime.ts";
 
 /**
  * Defined at build time (see scripts/build/build_constants.ts). Undefined if the CLI runs from
@@ -31,8 +31,8 @@ async function runCommandLine(): Promise<void> {
   exitOnUncaughtErrors();
   exitOnSignalsIfFirstProcess();
 
-  const { main } = await import("./src/tools/cli/main.ts");
-  const { SystemProcess } = await import("./src/base/runtime/shared/system_process.ts");
+  const { main } = await import("./src/cli/main.ts");
+  const { SystemProcess } = await import("./src/cli/host/system_process.ts");
 
   await main(new SystemProcess(), {
     version: typeof RAFT_BUILD_VERSION === "string"

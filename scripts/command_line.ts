@@ -7,7 +7,7 @@ import { parse } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs, type ParseArgsConfig } from "node:util";
-import { parseDuration } from "../src/core/config/units.ts";
+import { parseDuration } from "../src/base/text/units.ts";
 
 type Options = NonNullable<ParseArgsConfig["options"]>;
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T }>>["values"];

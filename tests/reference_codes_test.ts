@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { namedExitCodes } from "../src/tools/cli/errors/exit_codes.ts";
-import { alarms } from "../src/core/observability/metric_catalogue.ts";
-import { DERIVED_CODES } from "../src/core/wire/messages/health_verdict.ts";
+import { namedExitCodes } from "../src/cli/errors/exit_codes.ts";
+import { alarms } from "../src/server/observability/metric_catalogue.ts";
+import { DERIVED_CODES } from "../src/wire/messages/health_verdict.ts";
 import { NOTE_CODES } from "../src/base/note_codes.ts";
 
 function read(path: string): string {

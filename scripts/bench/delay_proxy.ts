@@ -4,8 +4,8 @@
  * @module
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
-import { decodeHelloFrame } from "../../src/core/wire/messages/hello_codec.ts";
+import { FrameDecoder } from "../../src/wire/format/frame.ts";
+import { decodeHelloFrame } from "../../src/wire/messages/hello_codec.ts";
 
 /** The delay in milliseconds for data from the node with this id. */
 type Delay = (dialerId: number) => number;

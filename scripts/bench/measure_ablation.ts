@@ -29,7 +29,7 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import process from "node:process";
-import { ENGINE_SETTINGS } from "../../src/base/runtime/shared/process/engine_settings.ts";
+import { ENGINE_SETTINGS } from "../../src/cli/host/process/engine_settings.ts";
 import { type Trial, variants } from "./ablation/variants.ts";
 import { type Figures, mediansOf } from "./figures.ts";
 import { printRow } from "./print_row.ts";

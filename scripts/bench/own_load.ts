@@ -5,13 +5,13 @@
  * @module
  */
 import process from "node:process";
-import { benchKey, KeyPicker } from "../../src/tools/cli/commands/bench/bench_keys.ts";
+import { benchKey, KeyPicker } from "../../src/cli/commands/bench/bench_keys.ts";
 import {
   generateLoad,
   loadDocument,
   type LoadSlot,
-} from "../../src/tools/cli/commands/bench/load_generator.ts";
-import { detectRuntime } from "../../src/base/runtime/detect.ts";
+} from "../../src/cli/commands/bench/load_generator.ts";
+import { detectRuntime } from "../../src/adapters/detect.ts";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 import type { LoadPlan } from "./load_plan.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Histogram } from "../../src/tools/cli/commands/bench/histogram.ts";
+import { Histogram } from "../../src/cli/commands/bench/histogram.ts";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 
 export interface ProbedNode {

@@ -7,8 +7,8 @@
  * @module
  */
 import process from "node:process";
-import { benchKey } from "../../src/tools/cli/commands/bench/bench_keys.ts";
-import { detectRuntime } from "../../src/base/runtime/detect.ts";
+import { benchKey } from "../../src/cli/commands/bench/bench_keys.ts";
+import { detectRuntime } from "../../src/adapters/detect.ts";
 import { BoundClient } from "./against/bound_client.ts";
 import { type PauseProbeOptions, probePauses } from "./pause_probe.ts";
 import { processorWaitMs } from "./processes.ts";

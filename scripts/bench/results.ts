@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { alignColumns } from "../../src/tools/cli/format/draw_table.ts";
+import { alignColumns } from "../../src/cli/format/draw_table.ts";
 import { figureColumns, type Figures, mediansOf } from "./figures.ts";
 import type { Measurement } from "./scenario.ts";
 

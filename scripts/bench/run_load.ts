@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import type { LoadDocument } from "../../src/tools/cli/commands/bench/load_generator.ts";
+import type { LoadDocument } from "../../src/cli/commands/bench/load_generator.ts";
 import { elapse } from "../../tests/e2e/kit/eventually.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { cleanEnvironment } from "../../tests/e2e/kit/run_raft.ts";

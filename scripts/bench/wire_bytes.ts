@@ -6,20 +6,17 @@
  *
  * @module
  */
-import { benchKey } from "../../src/tools/cli/commands/bench/bench_keys.ts";
+import { benchKey } from "../../src/cli/commands/bench/bench_keys.ts";
 import type {
   AppendEntriesAccepted,
   AppendEntriesRequest,
 } from "../../src/core/consensus/messages.ts";
 import { encodeProposals } from "../../src/core/driver/requests/proposals.ts";
-import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
-import { writeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
-import type {
-  ProposeRequest,
-  ProposeResponse,
-} from "../../src/core/wire/messages/client_messages.ts";
-import { encodePlainPut, encodePutResult } from "../../src/core/wire/messages/kv_codec.ts";
-import { encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
+import { ByteBuilder } from "../../src/wire/format/byte_builder.ts";
+import { writeClientMessage } from "../../src/wire/messages/client_codec.ts";
+import type { ProposeRequest, ProposeResponse } from "../../src/wire/messages/client_messages.ts";
+import { encodePlainPut, encodePutResult } from "../../src/wire/key_value/kv_codec.ts";
+import { encodePeerMessage } from "../../src/core/transport/peer_codec.ts";
 
 const VALUE_BYTES = 128;
 const LETTER_V = 118;

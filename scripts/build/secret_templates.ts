@@ -1,24 +1,24 @@
 /**
- * Generates src/core/transport/secret_templates.ts from two certificates that the X.509 library
+ * Generates src/wire/security/secret_templates.ts from two certificates that the X.509 library
  * issues. Their variable parts become placeholders, which cluster_secret.ts fills.
  *
  * Usage: bun scripts/build/secret_templates.ts
  */
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { readPrivateKey } from "../../src/base/runtime/shared/tls/private_key.ts";
+import { readPrivateKey } from "../../src/adapters/tls/private_key.ts";
 import { SECRET_CA_PREFIX } from "../../src/base/secret_names.ts";
-import { SECRET_ID_DIGITS } from "../../src/core/transport/cluster_secret.ts";
-import type { Certificate } from "../../src/core/x509/certificate.ts";
+import { SECRET_ID_DIGITS } from "../../src/wire/security/cluster_secret.ts";
+import type { Certificate } from "../../src/server/x509/certificate.ts";
 import {
   createNamedAuthority,
   issueCertificate,
   newPrivateKey,
   UNLIMITED,
-} from "../../src/core/x509/issue_certificate.ts";
+} from "../../src/server/x509/issue_certificate.ts";
 import { readOptions } from "../command_line.ts";
 
-const TARGET = new URL("../../src/core/transport/secret_templates.ts", import.meta.url);
+const TARGET = new URL("../../src/wire/security/secret_templates.ts", import.meta.url);
 
 const SAMPLE_ID = "#".repeat(SECRET_ID_DIGITS);
 

@@ -8,7 +8,7 @@ import type { Mutation } from "./mutation.ts";
 const FORKS = "src/server/node/cluster/fork_watch.ts";
 const REPLACEMENT = "src/server/node/cluster/replacement_plan.ts";
 
-const ENTRIES = "src/server/backup/archive_entries.ts";
+const ENTRIES = "src/server/backup/archive/archive_entries.ts";
 const FOLLOWER = "src/server/autopilot/restore_follower.ts";
 const STARTUP = "src/server/startup/decide_startup.ts";
 
@@ -16,7 +16,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "restore_skips_last_chunk",
     fault: "an automatic restore leaves out the last chunk of the archive",
-    file: "src/server/backup/automatic_plan.ts",
+    file: "src/server/backup/restore/automatic_plan.ts",
     find: "indexAt(archive, Infinity)",
     replace: "indexAt({ ...archive, chunks: archive.chunks.slice(0, -1) }, Infinity)",
   },
@@ -56,14 +56,14 @@ const mutations: readonly Mutation[] = [
   {
     name: "encryption_marker_ignored",
     fault: "a writer without a key writes plain files although the marker exists",
-    file: "src/server/backup/encryption_marker.ts",
+    file: "src/server/backup/destination/encryption_marker.ts",
     find: "if (isMarked) throw keyRequiredError(clusterName);",
     replace: "",
   },
   {
     name: "foreign_backup_needs_key",
     fault: "the check for foreign backups skips a backup whose key is missing",
-    file: "src/server/backup/file_head.ts",
+    file: "src/server/backup/destination/file_head.ts",
     seedFactor: 2,
     find: "scanner.push(parseLabel(head)?.body ?? head);",
     replace: `const label = parseLabel(head);
@@ -73,7 +73,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "restore_reuses_revisions",
     fault: "a second restore of the same backup issues the revisions of the first one again",
-    file: "src/server/backup/restore_backup.ts",
+    file: "src/server/backup/restore/restore_backup.ts",
     seedFactor: 5,
     find: "highestRevision + INDEX_LEAP / 2",
     replace: "0",
@@ -102,7 +102,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "blocked_restore_not_reported",
     fault: "a cluster reports healthy although competing backups block the automatic restore",
-    file: "src/server/backup/restore_check.ts",
+    file: "src/server/backup/schedule/restore_check.ts",
     find: "return this.#conflictNote(latest.clusterIds);",
     replace: "return null;",
   },
@@ -142,7 +142,7 @@ const mutations: readonly Mutation[] = [
     find: "const { latest } = listing;",
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
     also: [{
-      file: "src/server/backup/destination_survey.ts",
+      file: "src/server/backup/restore/destination_survey.ts",
       find: "await verifyUnmarkedBackups(io, listed, { runtime, cache })",
       replace: "listed",
     }],
@@ -150,14 +150,14 @@ const mutations: readonly Mutation[] = [
   {
     name: "empty_cluster_displaces_backups",
     fault: "a cluster that started while the share was unmounted replaces the real backups",
-    file: "src/server/backup/histories.ts",
+    file: "src/server/backup/destination/histories.ts",
     find: '  if (origin === "empty") {\n',
     replace: '  if (origin === "empty") {\n    return lineage(others, []);\n',
   },
   {
     name: "interleaved_history_restored",
     fault: "a restore chooses between two clusters that wrote at the same time",
-    file: "src/server/backup/histories.ts",
+    file: "src/server/backup/destination/histories.ts",
     find: "rivals.length > 1",
     replace: "false",
   },

@@ -237,7 +237,7 @@ export const nodeMutations: readonly Mutation[] = [
   {
     name: "revoked_requests_stay_pending",
     fault: "A member that has caught up completes the pending requests of a revoked client.",
-    file: "src/core/transport/credentials.ts",
+    file: "src/wire/security/credentials.ts",
     find: "this.connections.cut((peer) => this.#isRevoked(peer));",
     replace: "",
     simulator: "revocations",

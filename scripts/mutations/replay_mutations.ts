@@ -10,7 +10,7 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "replay_unchecked",
     fault: "A restarted node does not compare its state with its recorded write hash.",
-    file: "src/core/driver/checks/replay_check.ts",
+    file: "src/core/driver/typed/replay_check.ts",
     find: "else if (index > startIndex) this.#dueIndex = index;",
     replace: "",
     simulator: "replay",
@@ -18,7 +18,7 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "write_hash_only_at_stop",
     fault: "A node records its write hash only at a clean stop.",
-    file: "src/core/driver/checks/replay_check.ts",
+    file: "src/core/driver/typed/replay_check.ts",
     find: "      else this.#recordState();\n",
     replace: "",
     simulator: "replay",
@@ -26,7 +26,7 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "write_hash_not_at_stop",
     fault: "A node does not record its write hash at a clean stop.",
-    file: "src/core/driver/checks/replay_check.ts",
+    file: "src/core/driver/typed/replay_check.ts",
     find: "if (failure === null) this.#recordState();",
     replace: "",
     seedFactor: 5,
@@ -44,7 +44,7 @@ export const replayMutations: readonly Mutation[] = [
     name: "commands_pass_unhashed_ones",
     fault:
       "The leader appends a hash entry and more commands before it has applied the earlier ones.",
-    file: "src/core/driver/checks/hash_entries.ts",
+    file: "src/core/driver/typed/hash_entries.ts",
     find: "return this.isEnabled && this.#parts.proposals.inLogCount > 0;",
     replace: "return false;",
     simulator: "hashEntries",
@@ -84,7 +84,7 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "held_response_never_ends",
     fault: "A node without a leader holds its responses for ever.",
-    file: "src/core/driver/checks/hash_entries.ts",
+    file: "src/core/driver/typed/hash_entries.ts",
     find: "if (consensus.isLeader && !consensus.isOutOfSpace) return this.#armTimer();",
     replace: "return;",
     seedFactor: 3,

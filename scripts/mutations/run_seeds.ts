@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { detectMicrotaskDrain } from "../../src/base/runtime/detect.ts";
+import { detectMicrotaskDrain } from "../../src/adapters/detect.ts";
 import { runDisasters } from "../../src/tools/simulator/disasters/run_disasters.ts";
 import type { FaultKind } from "../../src/tools/simulator/faults/fault_table.ts";
 import { runDeployment } from "../../src/tools/simulator/fleet/deployment.ts";

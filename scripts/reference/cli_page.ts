@@ -3,23 +3,23 @@
  *
  * @module
  */
-import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import type { Command } from "../../src/tools/cli/command.ts";
+import { catalogue } from "../../src/cli/catalogue.ts";
+import type { Command } from "../../src/cli/command.ts";
 import {
   commandComparisons,
   COMPARISON_HEADING,
   comparisonFor,
-} from "../../src/tools/cli/line/command_comparisons.ts";
-import { flagSections, shownFlags } from "../../src/tools/cli/line/flag_sections.ts";
-import { loadCommands } from "../../src/tools/cli/line/help.ts";
-import { usageLine } from "../../src/tools/cli/settings/usage_line.ts";
-import { globalSettings } from "../../src/core/config/global_settings.ts";
+} from "../../src/cli/line/command_comparisons.ts";
+import { flagSections, shownFlags } from "../../src/cli/line/flag_sections.ts";
+import { loadCommands } from "../../src/cli/line/help.ts";
+import { usageLine } from "../../src/cli/settings/usage_line.ts";
+import { globalSettings } from "../../src/cli/flags/global_settings.ts";
 import {
   fieldsOf,
   placeholderOf,
   type SettingField,
   visibleFields,
-} from "../../src/core/config/settings.ts";
+} from "../../src/cli/flags/settings.ts";
 import { anchorOf, codeBlock, commandLink, inline, paragraph, table } from "./markdown.ts";
 import { fieldTable } from "./setting_tables.ts";
 

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
-import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { visibleFields } from "../../src/core/config/settings.ts";
-import { CREDENTIAL_VARIABLES } from "../../src/core/config/store_settings.ts";
+import { catalogue } from "../../src/cli/catalogue.ts";
+import { flagSections } from "../../src/cli/line/flag_sections.ts";
+import { globalSettings } from "../../src/cli/flags/global_settings.ts";
+import { visibleFields } from "../../src/cli/flags/settings.ts";
+import { CREDENTIAL_VARIABLES } from "../../src/cli/flags/store_settings.ts";
 import { codeBlock, paragraph, table } from "./markdown.ts";
 
 const EXAMPLE_FILE = `{

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import { wrapText } from "../../src/tools/cli/format/style.ts";
+import { catalogue } from "../../src/cli/catalogue.ts";
+import { wrapText } from "../../src/cli/format/style.ts";
 
 const LINE_WIDTH = 100;
 

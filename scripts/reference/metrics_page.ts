@@ -7,7 +7,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { alarms, metricCatalogue } from "../../src/core/observability/metric_catalogue.ts";
+import { alarms, metricCatalogue } from "../../src/server/observability/metric_catalogue.ts";
 
 /** Matches a table between the markers that stop `deno fmt` from padding it. */
 const table = /(?<=<!-- deno-fmt-ignore-start -->\n\n)[^]*?(?=\n\n<!-- deno-fmt-ignore-end -->)/g;

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { flagLabel } from "../../src/tools/cli/line/help.ts";
-import type { SettingField } from "../../src/core/config/settings.ts";
+import { flagLabel } from "../../src/cli/line/help.ts";
+import type { SettingField } from "../../src/cli/flags/settings.ts";
 import { inline, table } from "./markdown.ts";
 
 function defaultOf({ defaultNote, defaultText }: SettingField): string {

@@ -2,7 +2,7 @@
  * Values that set every field of the stored structs and of the handshake, for write_fixtures.ts.
  * The encoder of the previous release ignores the fields that it does not know.
  */
-import { PLAIN_RANGE } from "../../src/core/wire/messages/kv_messages.ts";
+import { PLAIN_RANGE } from "../../src/wire/key_value/kv_messages.ts";
 
 const idOf = (digit: number): string => digit.toString(16).repeat(32);
 

@@ -4,7 +4,7 @@
  *
  * Usage: npm run schema [-- --check]
  *
- * src/core/wire/format/generated gets the union tags and the layout tables. The codecs take their
+ * src/wire/format/generated gets the union tags and the layout tables. The codecs take their
  * offsets from those tables, and message_check.ts uses them to validate untrusted bytes.
  * examples/protocol_client/generated gets the capnpc-ts classes, adapted to our newer capnp-ts.
  * The example client uses them, and tests decode our messages with them.
@@ -24,7 +24,7 @@ import { printLayouts } from "./print_layouts.ts";
 import type { CodeGeneratorRequest } from "./schema_node.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-const PROGRAM = "src/core/wire/format/generated";
+const PROGRAM = "src/wire/format/generated";
 const CLASSES = "examples/protocol_client/generated";
 /** In dependency order. */
 const schemas = ["peer", "client", "storage", "kv"];

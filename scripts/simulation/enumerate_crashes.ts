@@ -9,9 +9,9 @@
 import process from "node:process";
 import { exploreCrashes } from "../../tests/kit/crash_points.ts";
 import { logOperations } from "../../tests/core/storage/log/log_crash_operations.ts";
-import { newcomerOperations } from "../../tests/core/storage/repair/bootstrap_crash_operations.ts";
-import { rejoining } from "../../tests/core/storage/repair/rejoin_crash_operation.ts";
-import { repairing } from "../../tests/core/storage/repair/repair_crash_operation.ts";
+import { newcomerOperations } from "../../tests/server/repair/bootstrap_crash_operations.ts";
+import { rejoining } from "../../tests/server/repair/rejoin_crash_operation.ts";
+import { repairing } from "../../tests/server/repair/repair_crash_operation.ts";
 import { storeOperations } from "../../tests/core/storage/store_crash_operations.ts";
 import { readOptions, readWholeNumber } from "../command_line.ts";
 

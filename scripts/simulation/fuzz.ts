@@ -11,7 +11,7 @@
  */
 import { Buffer } from "node:buffer";
 import process from "node:process";
-import { formatDuration } from "../../src/core/config/units.ts";
+import { formatDuration } from "../../src/base/text/units.ts";
 import { type Fault, Fuzzer } from "../../tests/fuzz/fuzzer.ts";
 import { targets } from "../../tests/fuzz/targets.ts";
 import {

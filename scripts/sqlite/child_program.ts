@@ -48,7 +48,7 @@ async function bundle(root: string, entry: string): Promise<{ code: string; sour
 
 export async function bundleChildProgram(root: string = repository): Promise<void> {
   const program = await bundle(root, "src/stores/sql/sqlite/child_main.ts");
-  const watchdog = await bundle(root, "src/base/runtime/shared/process/script_watchdog.ts");
+  const watchdog = await bundle(root, "src/adapters/process/script_watchdog.ts");
   const sources = new Set([...program.sources, ...watchdog.sources]);
   const text = [
     // The zero byte stops grep and diff from printing the long line.

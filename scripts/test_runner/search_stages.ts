@@ -48,7 +48,7 @@ export const SEARCHES: readonly Search[] = [
   { name: "typed_model", file: `${TYPED}/model_test.ts`, shards: 1 },
   { name: "typed_agenda", file: `${TYPED}/agenda_simulation_test.ts`, shards: 1 },
   { name: "typed_replay", file: `${TYPED}/replay_simulation_test.ts`, shards: 2 },
-  { name: "typed_pairs", file: "tests/core/driver/checks/hash_entries_test.ts", shards: 1 },
+  { name: "typed_pairs", file: "tests/core/driver/typed/hash_entries_test.ts", shards: 1 },
   { name: "typed_hashes", file: `${TYPED}/hash_entry_simulation_test.ts`, shards: 4 },
   {
     name: "revocations",

@@ -6,7 +6,7 @@
  * @module
  */
 import { splitAddress } from "./address.ts";
-import { counted } from "./counted.ts";
+import { counted } from "./text/counted.ts";
 import { InvalidRequestError } from "./errors.ts";
 import {
   ANY_ID,
@@ -17,7 +17,7 @@ import {
   type MemberChangeRequest,
   type NodeId,
 } from "./types.ts";
-import { redactTokens } from "./without_tokens.ts";
+import { redactTokens } from "./text/without_tokens.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"];
 

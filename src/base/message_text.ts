@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "./wire_advice.ts";
+import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "./advice/wire_advice.ts";
 import type { NoteCode } from "./note_codes.ts";
 
 // Rejections and errors.

@@ -16,7 +16,7 @@ import {
   formatRequestId,
   parseRequestId,
   REQUEST_ID_RANDOM_BYTES,
-} from "../core/state_machine/exactly_once/command_id.ts";
+} from "../wire/messages/command_id.ts";
 import type { ProposeOptions } from "./proposer.ts";
 
 /** Measured in UTF-8 bytes. */

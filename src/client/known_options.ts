@@ -14,7 +14,7 @@ import {
   type KnownOptions,
   reportUnknownOptions,
 } from "../base/checks.ts";
-import { nearestMatch } from "../core/config/nearest_match.ts";
+import { nearestMatch } from "../base/text/nearest_match.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 

@@ -6,7 +6,7 @@
 import { invalidArgument } from "../base/checks.ts";
 import type { Clock, Random } from "../base/runtime/runtime.ts";
 import type { Address, Bytes, Index, Term } from "../base/types.ts";
-import type { Consistency, QueryOutcome } from "../core/wire/messages/client_messages.ts";
+import type { Consistency, QueryOutcome } from "../wire/messages/client_messages.ts";
 import type { PendingWrites } from "./pending/pending_writes.ts";
 
 /** The options that every request accepts. */

@@ -20,8 +20,8 @@ import {
   isSessionCommand,
   readSessionCommandId,
   requestIssueTimeMs,
-} from "../core/state_machine/exactly_once/command_id.ts";
-import type { ErrorCode, ErrorResponse } from "../core/wire/messages/client_messages.ts";
+} from "../wire/messages/command_id.ts";
+import type { ErrorCode, ErrorResponse } from "../wire/messages/client_messages.ts";
 
 const RENEWALS_MAX = 3;
 

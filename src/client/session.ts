@@ -24,9 +24,9 @@ import {
   makeSessionCommandId,
   readSessionCommandId,
   SessionControl,
-} from "../core/state_machine/exactly_once/command_id.ts";
+} from "../wire/messages/command_id.ts";
 import type { Index } from "../base/types.ts";
-import type { QueryOutcome } from "../core/wire/messages/client_messages.ts";
+import type { QueryOutcome } from "../wire/messages/client_messages.ts";
 import { OPTIONS, warnAboutOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
 import { Fifo } from "../base/collections/fifo.ts";

@@ -8,7 +8,7 @@ import { isSameBytes } from "../base/bytes.ts";
 import { checkOptions, invalidArgument } from "../base/checks.ts";
 import { AbortedError, InternalError } from "../base/errors.ts";
 import type { Index } from "../base/types.ts";
-import { decodeLiveMessage, encodeLiveMessage } from "../core/wire/messages/live_query_messages.ts";
+import { decodeLiveMessage, encodeLiveMessage } from "../wire/messages/live_query_messages.ts";
 import { OPTIONS } from "./known_options.ts";
 import type { QueryOptions } from "./proposer.ts";
 import type { OpenWatch, WatchOpener, WatchReader } from "./watch_opener.ts";

@@ -5,7 +5,7 @@ import { requestReportOf } from "../../src/client/pending/request_report.ts";
 import type { RaftClient } from "../../src/client/raft_client.ts";
 import type { RequestOptions } from "../../src/client/raft_client.ts";
 import { AbortedError } from "../../src/base/errors.ts";
-import type { ProposeRequest } from "../../src/core/wire/messages/client_messages.ts";
+import type { ProposeRequest } from "../../src/wire/messages/client_messages.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);

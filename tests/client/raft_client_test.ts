@@ -13,7 +13,7 @@ import {
   UnreachableError,
 } from "../../src/base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../src/base/limits.ts";
-import { requestIssueTimeMs } from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { requestIssueTimeMs } from "../../src/wire/messages/command_id.ts";
 import {
   addressOf,
   CLUSTER_ID,

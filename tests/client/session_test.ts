@@ -12,10 +12,7 @@ import {
   UnknownOutcomeError,
 } from "../../src/base/errors.ts";
 import { SESSION_RESULTS_MAX } from "../../src/base/limits.ts";
-import {
-  readSessionCommandId,
-  SessionControl,
-} from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { readSessionCommandId, SessionControl } from "../../src/wire/messages/command_id.ts";
 import { openWatch } from "../../src/client/watch_opener.ts";
 import { CountingWorld, disturb, PEERS } from "./counting_world.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftClient } from "../../src/client/raft_client.ts";
 import { OverloadedError } from "../../src/base/errors.ts";
-import { queryNotice } from "../../src/core/wire/messages/query_notice.ts";
+import { queryNotice } from "../../src/wire/messages/query_notice.ts";
 import { addressOf, type Exchange, ScriptedCluster, sendMessage } from "./scripted_node.ts";
 
 const SLOW = Uint8Array.of(1);

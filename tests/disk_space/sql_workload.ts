@@ -7,8 +7,8 @@ import { capacityOf, changePagesMax } from "../../src/stores/sql/leader/database
 import { emptyDatabase } from "../../src/stores/sql/pages/database_header.ts";
 import { decodeFailure } from "../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS, PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";
-import { sqlFailure } from "../../src/tools/cli/commands/sql/sql_failure.ts";
-import { uploadDatabase } from "../../src/tools/cli/commands/sql/upload_database.ts";
+import { sqlFailure } from "../../src/cli/commands/sql/sql_failure.ts";
+import { uploadDatabase } from "../../src/cli/commands/sql/database/upload_database.ts";
 import { pipelineOf, replyOf, StandIn } from "../stores/sql/simulation/stand_in.ts";
 import { planUpdate, withCounts } from "./bulk_statements.ts";
 import type { Server, SmallCluster } from "./small_cluster.ts";

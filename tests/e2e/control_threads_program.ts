@@ -3,8 +3,8 @@ import { openSync } from "node:fs";
 import process from "node:process";
 import { promisify } from "node:util";
 import { SYNC_THREADS_MAX } from "../../src/base/limits.ts";
-import { ControlThreads } from "../../src/base/runtime/bun/control_threads.ts";
-import { fullSync } from "../../src/base/runtime/bun/full_sync.ts";
+import { ControlThreads } from "../../src/adapters/bun/control_threads.ts";
+import { fullSync } from "../../src/adapters/bun/full_sync.ts";
 
 const F_GETFD = 1;
 const NO_COMMAND = 51;

@@ -1,6 +1,6 @@
 /**
  * Stops or kills the leader under load. Failover times are tested on virtual time, in
- * tests/tools/cli/commands/start/start_command_test.ts and tests/client/former_leader_test.ts.
+ * tests/cli/commands/start/start_command_test.ts and tests/client/former_leader_test.ts.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";

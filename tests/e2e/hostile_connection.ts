@@ -5,13 +5,13 @@
  */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
-import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
-import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
+import { FrameDecoder } from "../../src/wire/format/frame.ts";
+import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
+import type { ClientMessage } from "../../src/wire/messages/client_messages.ts";
 import { FORMAT_MAX } from "../../src/base/types.ts";
-import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
+import type { Hello, HelloReply } from "../../src/wire/messages/hello.ts";
 import { plainHello } from "../kit/plain_messages.ts";
-import { encodeClient } from "../core/wire/wire_samples.ts";
+import { encodeClient } from "../wire/wire_samples.ts";
 
 /** The handshake of a client that knows nothing about the cluster. */
 export const clientHello: Hello = { ...plainHello, formatMax: FORMAT_MAX };

@@ -11,7 +11,7 @@ import { clientHello, helloBytes, HostileConnection } from "./hostile_connection
 import { eventually } from "./kit/eventually.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertServes, residentBytes } from "./kit/node_checks.ts";
-import { frameHeader } from "../core/wire/wire_samples.ts";
+import { frameHeader } from "../wire/wire_samples.ts";
 
 /** Limit on the node's memory growth over all attacks, including uncollected garbage. */
 const GROWTH_BYTES_MAX = 160 * 1024 * 1024;

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { newSecret } from "../../src/core/transport/cluster_secret.ts";
+import { newSecret } from "../../src/wire/security/cluster_secret.ts";
 import { describeInBrowser, openLink } from "../tools/browser/kit/browser.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";

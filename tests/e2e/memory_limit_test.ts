@@ -9,7 +9,7 @@ import process from "node:process";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { acquireLock, type HealthVerdict, KeyValueClient, RefusedError } from "../../mod.ts";
-import { loadSqlite } from "../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite } from "../../src/adapters/process/node_sqlite.ts";
 import { IS_FULL_RUN } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";

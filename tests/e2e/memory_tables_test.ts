@@ -15,7 +15,7 @@ const moduleOf = (path: string): string =>
 
 /** Prints the use of the memory limit before the table exists, with it, and after its end. */
 const PROGRAM = `
-  import { SystemMemory } from ${moduleOf("base/runtime/shared/process/system_memory.ts")};
+  import { SystemMemory } from ${moduleOf("adapters/process/system_memory.ts")};
   import { createSharedTables } from ${moduleOf("stores/sql/sqlite/shared_tables.ts")};
   const measure = () => new SystemMemory().read().usedBytes;
   const { database } = createSharedTables();

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { VALUE_BYTES_MAX } from "../../src/base/limits.ts";
-import { newSecret } from "../../src/core/transport/cluster_secret.ts";
+import { newSecret } from "../../src/wire/security/cluster_secret.ts";
 import { needsTool } from "../kit/tools.ts";
 import { parseEvents } from "../server/gateways/api/api_messages.ts";
 import { TestAuthority } from "./kit/certificates.ts";

@@ -1,6 +1,6 @@
 /**
  * Tests the child programs of `raft watch` and `raft lock`. No lock expires here, because the TTL
- * is one hour. For expiry, see tests/tools/cli/commands/lock/held_lock_test.ts.
+ * is one hour. For expiry, see tests/cli/commands/lock/held_lock_test.ts.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

@@ -170,7 +170,7 @@ describe("running as root in a service's directory", () => {
   asRoot("needs Deno permissions only for that directory", async () => {
     const folder = serviceFolder("deno");
     const script = `
-      import { detectRuntime } from ${JSON.stringify(join(root, "src/base/runtime/detect.ts"))};
+      import { detectRuntime } from ${JSON.stringify(join(root, "src/adapters/detect.ts"))};
       const { files } = await detectRuntime();
       await files.makeDirectory("a/b");
       await (await files.open("a/b/c", "write")).close();

@@ -6,7 +6,7 @@ import process from "node:process";
 import { describe, it } from "node:test";
 import { NOTE_CODES } from "../../src/base/note_codes.ts";
 import { STORAGE_FAULTS } from "../../src/client/health/tolerance.ts";
-import { DERIVED_CODES } from "../../src/core/wire/messages/health_verdict.ts";
+import { DERIVED_CODES } from "../../src/wire/messages/health_verdict.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";

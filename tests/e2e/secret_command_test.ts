@@ -11,16 +11,16 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { createServer } from "node:tls";
 import { fileURLToPath } from "node:url";
-import { revocationIds } from "../../src/base/runtime/shared/tls/peer_certificate.ts";
-import { readPrivateKey } from "../../src/base/runtime/shared/tls/private_key.ts";
+import { revocationIds } from "../../src/adapters/tls/peer_certificate.ts";
+import { readPrivateKey } from "../../src/adapters/tls/private_key.ts";
 import { ANY_NODE_HOST } from "../../src/base/secret_names.ts";
-import { newSecret, openSecrets } from "../../src/core/transport/cluster_secret.ts";
+import { newSecret, openSecrets } from "../../src/wire/security/cluster_secret.ts";
 import {
   issueCertificate,
   newPrivateKey,
   UNLIMITED,
-} from "../../src/core/x509/issue_certificate.ts";
-import { authorityOfSecret } from "../../src/core/x509/secret_issuer.ts";
+} from "../../src/server/x509/issue_certificate.ts";
+import { authorityOfSecret } from "../../src/server/x509/secret_issuer.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { assertExit, resultOf, runRaft, startRaft } from "./kit/run_raft.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
-import { loadSqlite } from "../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite } from "../../src/adapters/process/node_sqlite.ts";
 import { createCallSender, deliverCall } from "../../src/server/sql/send_call.ts";
 import { emptyDatabase } from "../../src/stores/sql/pages/database_header.ts";
 import { decodeFailure, encodeImport } from "../../src/stores/sql/protocol/sql_call.ts";

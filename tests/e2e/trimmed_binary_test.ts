@@ -22,9 +22,7 @@ process.exit(0);`;
 /** Replaces its own executable, as an upgrade does, and then prints a script's stderr. */
 const SCRIPT_PROGRAM = `
 import { rmSync, writeFileSync } from "node:fs";
-import { startScript } from ${
-  JSON.stringify(pathOf("src/base/runtime/shared/process/script_process.ts"))
-};
+import { startScript } from ${JSON.stringify(pathOf("src/adapters/process/script_process.ts"))};
 rmSync("program");
 writeFileSync("program", "another release");
 const errors = await new Promise((onExit) => {

@@ -1,11 +1,11 @@
 /** Fuzz targets for the HTTP API: keys in URLs, transactions, and entire requests. */
 import assert from "node:assert/strict";
 import { InvalidRequestError, ShutdownError } from "../../src/base/errors.ts";
-import { detectRuntime } from "../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../src/adapters/detect.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
-import { fromByteString, toByteString } from "../../src/core/state_machine/byte_string.ts";
-import { RequestIds } from "../../src/core/state_machine/exactly_once/command_id.ts";
-import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
+import { fromByteString, toByteString } from "../../src/base/text/byte_string.ts";
+import { RequestIds } from "../../src/wire/messages/command_id.ts";
+import { encodeKvCommand } from "../../src/wire/key_value/kv_codec.ts";
 import { ClusterCalls } from "../../src/server/gateways/api/cluster_calls.ts";
 import { parseTransaction } from "../../src/server/gateways/api/json_forms.ts";
 import { Problem } from "../../src/server/gateways/api/problems.ts";

@@ -5,9 +5,9 @@
  */
 import { Buffer } from "node:buffer";
 import { InvalidRequestError } from "../../src/base/errors.ts";
-import { readPeerCertificate } from "../../src/base/runtime/shared/tls/peer_certificate.ts";
-import { readPem } from "../../src/core/transport/pem_file.ts";
-import { readRevocationList } from "../../src/core/transport/revocation_list.ts";
+import { readPeerCertificate } from "../../src/adapters/tls/peer_certificate.ts";
+import { readPem } from "../../src/wire/security/pem_file.ts";
+import { readRevocationList } from "../../src/wire/security/revocation_list.ts";
 import type { Target } from "./fuzzer.ts";
 
 /** A certificate for `node-2` with names, addresses and key usages. Its key was discarded. */

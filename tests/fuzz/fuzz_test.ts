@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
-import { crc32 } from "../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../src/base/crypto/checksum.ts";
 import { DECODER_INPUTS, valuesOf } from "../kit/slice.ts";
 import { foundInputs } from "./found_inputs.ts";
 import { fuzz, Fuzzer, type Target } from "./fuzzer.ts";

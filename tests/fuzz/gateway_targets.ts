@@ -6,20 +6,12 @@ import {
   type RequestPart,
   RequestReader,
 } from "../../src/server/gateways/http/http1/request_reader.ts";
-import {
-  readHotPut,
-  readHotRange,
-  readHotTransaction,
-} from "../../src/core/wire/etcd/hot_codec.ts";
-import {
-  PutRequest,
-  RangeRequest,
-  TxnRequest,
-} from "../../src/core/wire/etcd/key_value_messages.ts";
-import { decodeMessage, encodeMessage } from "../../src/core/wire/protobuf/binary.ts";
-import { fromJson, parseJson, toJson } from "../../src/core/wire/protobuf/json.ts";
-import type { MessageType } from "../../src/core/wire/protobuf/message_type.ts";
-import { bytesOf } from "../core/wire/wire_samples.ts";
+import { readHotPut, readHotRange, readHotTransaction } from "../../src/wire/etcd/hot_codec.ts";
+import { PutRequest, RangeRequest, TxnRequest } from "../../src/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../src/wire/protobuf/binary.ts";
+import { fromJson, parseJson, toJson } from "../../src/wire/protobuf/json.ts";
+import type { MessageType } from "../../src/wire/protobuf/message_type.ts";
+import { bytesOf } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 /** A transaction, nested two levels deep, with every field type that requests use. */

@@ -7,7 +7,7 @@ import {
   HeaderReader,
 } from "../../src/server/gateways/http/http2/header_reader.ts";
 import { Http2Error } from "../../src/server/gateways/http/http2/http2_error.ts";
-import { fromByteString } from "../../src/core/state_machine/byte_string.ts";
+import { fromByteString } from "../../src/base/text/byte_string.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { HeaderPacker } from "../server/gateways/http/header_packer.ts";
 import {

@@ -1,6 +1,6 @@
 /** Fuzz targets for flight recorder data and incident files. */
-import { RecordPacker, unpack } from "../../src/core/black_box/packing.ts";
-import { findSections, RecorderPages } from "../../src/core/black_box/pages.ts";
+import { RecordPacker, unpack } from "../../src/server/black_box/packing.ts";
+import { findSections, RecorderPages } from "../../src/server/black_box/pages.ts";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { BadDataError } from "../../src/base/errors.ts";
 import { replayIncident } from "../../src/tools/incident/replay_incident.ts";

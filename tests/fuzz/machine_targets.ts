@@ -12,7 +12,7 @@ import { decodeSnapshot } from "../../src/stores/typed/state/stream_decoder.ts";
 import { encodeStream } from "../../src/stores/typed/state/stream_encoder.ts";
 import type { Container } from "../../src/stores/typed/state/values.ts";
 import { BadDataError, RaftError } from "../../src/base/errors.ts";
-import { crc32 } from "../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../src/base/crypto/checksum.ts";
 import {
   COMMAND_ID_BYTES,
   CommandGate,
@@ -24,7 +24,7 @@ import {
   makeRequestId,
   makeSessionCommandId,
   SessionControl,
-} from "../../src/core/state_machine/exactly_once/command_id.ts";
+} from "../../src/wire/messages/command_id.ts";
 import { KeyValueStore } from "../../src/stores/key_value/key_value_store.ts";
 import { SNAPSHOT_FRAME_HEADER_BYTES } from "../../src/core/state_machine/snapshot_frames.ts";
 import { FORMAT_MAX } from "../../src/base/types.ts";
@@ -34,8 +34,8 @@ import {
   encodeKvQuery,
   encodeKvResult,
   encodeKvWatch,
-} from "../../src/core/wire/messages/kv_codec.ts";
-import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_samples.ts";
+} from "../../src/wire/key_value/kv_codec.ts";
+import { kvCommands, kvQueries, kvResults, kvWatches } from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 import { allChunks, asyncChunks } from "../core/state_machine/async_chunks.ts";
 

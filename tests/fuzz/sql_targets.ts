@@ -1,12 +1,12 @@
 /** Fuzz targets for the input of a follower's SQL reads, and for CSV files. */
 import { BadDataError } from "../../src/base/errors.ts";
-import { decodeStaleCall, encodeStaleCall } from "../../src/core/wire/messages/stale_call.ts";
+import { decodeStaleCall, encodeStaleCall } from "../../src/wire/messages/stale_call.ts";
 import { findSchemaPages } from "../../src/stores/sql/follower/schema_pages.ts";
 import { parseFollowerRead } from "../../src/stores/sql/protocol/follower_pipeline.ts";
 import { PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";
-import { notTextError } from "../../src/tools/cli/commands/sql/csv_errors.ts";
-import { CsvReader } from "../../src/tools/cli/commands/sql/csv_reader.ts";
-import { decodeChunks } from "../../src/tools/cli/decode_chunks.ts";
+import { notTextError } from "../../src/cli/commands/sql/csv/csv_errors.ts";
+import { CsvReader } from "../../src/cli/commands/sql/csv/csv_reader.ts";
+import { decodeChunks } from "../../src/cli/decode_chunks.ts";
 import { pipelineOf } from "../stores/sql/simulation/stand_in.ts";
 import type { Target } from "./fuzzer.ts";
 

@@ -3,15 +3,15 @@
  * repaired so that the input also reaches the code after the checksum tests.
  */
 import { getUint32, putUint32, putUint64 } from "../../src/base/bytes.ts";
-import { decodeEntry } from "../../src/tools/cli/commands/log/command_decoding.ts";
+import { decodeEntry } from "../../src/cli/commands/log/command_decoding.ts";
 import { BadDataError, ProtocolError } from "../../src/base/errors.ts";
-import { crc32 } from "../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../src/base/crypto/checksum.ts";
 import { encodeCommandPayload } from "../../src/core/state_machine/exactly_once/command_gate.ts";
 import { CHECKED_HEADER_BYTES } from "../../src/core/storage/checked_message.ts";
 import { HardStateFile } from "../../src/core/storage/directory/hard_state_file.ts";
 import { readIdentity, writeIdentity } from "../../src/core/storage/directory/identity_file.ts";
 import { readBootstrap, writeBootstrap } from "../../src/core/storage/directory/bootstrap_file.ts";
-import { verifyDirectory } from "../../src/core/storage/inspection/verify_directory.ts";
+import { verifyDirectory } from "../../src/server/inspection/verify_directory.ts";
 import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/core/storage/log/segment.ts";
@@ -23,11 +23,8 @@ import {
   TRAILER_BYTES,
 } from "../../src/core/storage/snapshots/snapshot_format.ts";
 import { EntryKind } from "../../src/base/types.ts";
-import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
-import {
-  decodeConfiguration,
-  encodeConfiguration,
-} from "../../src/core/wire/messages/storage_codec.ts";
+import { encodeKvCommand } from "../../src/wire/key_value/kv_codec.ts";
+import { decodeConfiguration, encodeConfiguration } from "../../src/wire/messages/storage_codec.ts";
 import {
   buildShapes,
   type BuiltShape,
@@ -45,7 +42,7 @@ import {
   records,
   spareConfiguration,
   witnessConfiguration,
-} from "../core/wire/wire_samples.ts";
+} from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 const DATA_PATH = "/data";

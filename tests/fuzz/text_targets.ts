@@ -1,38 +1,46 @@
 /** Fuzz targets for text files, lines and arguments. Invalid input must cause a clean error. */
 import assert from "node:assert/strict";
 import { parseEntries } from "../../src/server/autopilot/discovery.ts";
-import { parseCredentials } from "../../src/server/backup/s3_credentials.ts";
+import { parseCredentials } from "../../src/server/backup/s3/s3_credentials.ts";
 import { keyText, parseKeyText } from "../../src/server/pages/keys/key_names.ts";
-import { openImport } from "../../src/tools/cli/commands/import/import_file.ts";
-import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import { findDuplicateKeys, findRoundedNumber, jsonSourceAt } from "../../src/base/json_source.ts";
-import { parseCommandLine } from "../../src/tools/cli/line/parser.ts";
+import { openImport } from "../../src/cli/commands/import/import_file.ts";
+import { catalogue } from "../../src/cli/catalogue.ts";
+import {
+  findDuplicateKeys,
+  findRoundedNumber,
+  jsonSourceAt,
+} from "../../src/base/text/json_source.ts";
+import { parseCommandLine } from "../../src/cli/line/parser.ts";
 import {
   checkConfigurationFile,
   readConfigurationFile,
-} from "../../src/tools/cli/settings/read_configuration.ts";
-import { checkArguments, resolveSettings } from "../../src/tools/cli/settings/resolve_settings.ts";
+} from "../../src/cli/settings/read_configuration.ts";
+import { checkArguments, resolveSettings } from "../../src/cli/settings/resolve_settings.ts";
 import {
   isJsonObject,
   type Json,
   type JsonObject,
   NoSuchFieldError,
   readField,
-} from "../../src/tools/cli/format/json.ts";
-import { splitWords } from "../../src/tools/cli/commands/shell/run_batch.ts";
+} from "../../src/cli/format/json.ts";
+import { splitWords } from "../../src/cli/commands/shell/run_batch.ts";
 import { parseTransactionJson } from "../../src/client/key_value/transaction_parser.ts";
-import { parseTransactionText } from "../../src/tools/cli/commands/txn/transaction_text.ts";
-import { readAllLines } from "../../src/tools/cli/read_lines.ts";
+import { parseTransactionText } from "../../src/cli/commands/txn/transaction_text.ts";
+import { readAllLines } from "../../src/cli/read_lines.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
-import { normalizeAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";
-import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { parseDuration, parseSize } from "../../src/core/config/units.ts";
-import { UsageError } from "../../src/core/config/usage_error.ts";
+import {
+  normalizeAddress,
+  parseAddressList,
+  parsePeers,
+} from "../../src/base/text/parse_address.ts";
+import { globalSettings } from "../../src/cli/flags/global_settings.ts";
+import { parseDuration, parseSize } from "../../src/base/text/units.ts";
+import { UsageError } from "../../src/base/usage_error.ts";
 import { InvalidRequestError } from "../../src/base/errors.ts";
-import { parseLockRecord } from "../../src/base/runtime/shared/files/lock_record.ts";
-import { formatRequestId } from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { parseLockRecord } from "../../src/adapters/files/lock_record.ts";
+import { formatRequestId } from "../../src/wire/messages/command_id.ts";
 import { requestIdFromText } from "../../src/client/idempotency_key.ts";
-import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../src/wire/key_value/kv_codec.ts";
 import type { Target } from "./fuzzer.ts";
 
 const encoder = new TextEncoder();

@@ -1,8 +1,5 @@
 /** Fuzz targets for the wire protocol and the key-value encodings. */
-import {
-  decodeOperatorCall,
-  encodeOperatorCall,
-} from "../../src/core/wire/messages/operator_call.ts";
+import { decodeOperatorCall, encodeOperatorCall } from "../../src/wire/messages/operator_call.ts";
 import assert from "node:assert/strict";
 import { getUint32, putUint32 } from "../../src/base/bytes.ts";
 import { ProtocolError } from "../../src/base/errors.ts";
@@ -12,13 +9,10 @@ import {
   FrameDecoder,
   rootOffset,
   sealFrame,
-} from "../../src/core/wire/format/frame.ts";
-import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
-import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
-import {
-  decodeHelloFrame,
-  decodeHelloReplyFrame,
-} from "../../src/core/wire/messages/hello_codec.ts";
+} from "../../src/wire/format/frame.ts";
+import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
+import type { Hello, HelloReply } from "../../src/wire/messages/hello.ts";
+import { decodeHelloFrame, decodeHelloReplyFrame } from "../../src/wire/messages/hello_codec.ts";
 import {
   decodeKvResult,
   decodeKvWatch,
@@ -26,10 +20,10 @@ import {
   encodeKvQuery,
   encodeKvResult,
   encodeKvWatch,
-} from "../../src/core/wire/messages/kv_codec.ts";
-import type { KvResult } from "../../src/core/wire/messages/kv_messages.ts";
-import { decodeKvCommand, decodeKvQuery } from "../../src/core/wire/messages/kv_request_decoder.ts";
-import { decodePeerFrame, encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
+} from "../../src/wire/key_value/kv_codec.ts";
+import type { KvResult } from "../../src/wire/key_value/kv_messages.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../src/wire/key_value/kv_request_decoder.ts";
+import { decodePeerFrame, encodePeerMessage } from "../../src/core/transport/peer_codec.ts";
 import {
   appendEntries,
   bytesOf,
@@ -45,7 +39,7 @@ import {
   peerMessages,
   records,
   spareMessages,
-} from "../core/wire/wire_samples.ts";
+} from "../wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
 const refusals = [ProtocolError];

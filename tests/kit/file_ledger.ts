@@ -5,7 +5,7 @@
  * @module
  */
 import { getUint32, joinBytes, putUint32 } from "../../src/base/bytes.ts";
-import { crc32 } from "../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../src/base/crypto/checksum.ts";
 import type { File } from "../../src/base/runtime/runtime.ts";
 import { joinChunks } from "../../src/core/state_machine/machine_snapshot.ts";
 import type {

@@ -1,5 +1,5 @@
-import { fieldsOf } from "../../src/core/config/settings.ts";
-import { startSettings } from "../../src/core/config/start_settings.ts";
+import { fieldsOf } from "../../src/cli/flags/settings.ts";
+import { startSettings } from "../../src/cli/flags/start_settings.ts";
 
 const SINGLE_VALUE_FLAGS = fieldsOf(startSettings)
   .filter(({ isSwitch, isList }) => !isSwitch && !isList)

@@ -1,6 +1,6 @@
 /** Unconditional put commands. Strings are encoded as UTF-8. */
-import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";
-import { type KvPut, NO_CONDITION } from "../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand } from "../../src/wire/key_value/kv_codec.ts";
+import { type KvPut, NO_CONDITION } from "../../src/wire/key_value/kv_messages.ts";
 
 function toBytes(data: string | Uint8Array): Uint8Array {
   return typeof data === "string" ? new TextEncoder().encode(data) : data;

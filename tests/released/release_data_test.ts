@@ -9,7 +9,7 @@ import { Raft, type RaftOptions, restoreBackup, type RestoreBackupOptions } from
 import { sqlStore } from "raft/sql";
 import { SqliteFile, SqliteLog } from "../../examples/sqlite_storage/storage.ts";
 import { sendCall } from "../../src/client/proposer.ts";
-import { encodeOperatorCall } from "../../src/core/wire/messages/operator_call.ts";
+import { encodeOperatorCall } from "../../src/wire/messages/operator_call.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { S3Mock } from "../server/backup/s3_mock.ts";
 import { skip } from "../stores/sql/sqlite/child_kit.ts";

@@ -8,13 +8,13 @@ import { fileURLToPath } from "node:url";
 import { detectRuntime, KeyValueClient, Raft } from "../../mod.ts";
 import { readBootstrap } from "../../src/core/storage/directory/bootstrap_file.ts";
 import { openDataDirectory } from "../../src/core/storage/directory/data_directory.ts";
-import * as layouts from "../../src/core/wire/format/generated/layouts.ts";
-import type { StructLayout } from "../../src/core/wire/format/message_check.ts";
-import { viewFlat, viewFramed } from "../../src/core/wire/format/struct_view.ts";
-import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
-import { decodeKvResult } from "../../src/core/wire/messages/kv_codec.ts";
-import { decodeKvCommand } from "../../src/core/wire/messages/kv_request_decoder.ts";
-import { decodePeerFrame } from "../../src/core/wire/messages/peer_codec.ts";
+import * as layouts from "../../src/wire/format/generated/layouts.ts";
+import type { StructLayout } from "../../src/wire/format/message_check.ts";
+import { viewFlat, viewFramed } from "../../src/wire/format/struct_view.ts";
+import { decodeClientMessage } from "../../src/wire/messages/client_codec.ts";
+import { decodeKvResult } from "../../src/wire/key_value/kv_codec.ts";
+import { decodeKvCommand } from "../../src/wire/key_value/kv_request_decoder.ts";
+import { decodePeerFrame } from "../../src/core/transport/peer_codec.ts";
 import {
   decodeConfiguration,
   decodeHardState,
@@ -22,7 +22,7 @@ import {
   decodeSnapshotHeader,
   decodeStartupState,
   decodeUpgradeStamp,
-} from "../../src/core/wire/messages/storage_codec.ts";
+} from "../../src/wire/messages/storage_codec.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import {
   describeAllFields,

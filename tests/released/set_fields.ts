@@ -4,8 +4,8 @@ import type {
   FieldLayout,
   StructLayout,
   UncheckedField,
-} from "../../src/core/wire/format/message_check.ts";
-import type { StructView } from "../../src/core/wire/format/struct_view.ts";
+} from "../../src/wire/format/message_check.ts";
+import type { StructView } from "../../src/wire/format/struct_view.ts";
 
 /** Yields names such as `Recovery.index`, also for the fields of nested structs. */
 export function setFields(view: StructView, { name, body }: StructLayout): Generator<string> {

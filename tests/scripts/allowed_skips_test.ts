@@ -26,7 +26,7 @@ describe("withStrictSkips", () => {
   });
 
   it("lets only other runtimes skip the tests of Bun's adapter", async () => {
-    const file = "tests/base/runtime/bun/bun_stream_test.ts";
+    const file = "tests/adapters/bun/bun_stream_test.ts";
     assert.equal(await failuresOf("unit_deno", { file }), 0);
     assert.equal(await failuresOf("unit", { file }), 1);
   });

@@ -13,7 +13,7 @@ describe("the bundled program of the SQLite child processes", () => {
     const folder = join(root, "src/stores/sql/sqlite");
     mkdirSync(folder, { recursive: true });
     writeFileSync(join(folder, "child_main.ts"), 'import "./part.ts";');
-    const processFolder = join(root, "src/base/runtime/shared/process");
+    const processFolder = join(root, "src/adapters/process");
     mkdirSync(processFolder, { recursive: true });
     writeFileSync(join(processFolder, "script_watchdog.ts"), "");
     for (const version of [1, 2]) {

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MinimalMachine } from "../../scripts/bench/against/minimal/minimal_machine.ts";
 import MinimalStore from "../../scripts/bench/against/minimal/module.ts";
-import { makeRequestId } from "../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../src/wire/messages/command_id.ts";
 import {
   CommandGate,
   encodeCommandPayload,
 } from "../../src/core/state_machine/exactly_once/command_gate.ts";
 import type { StateMachine } from "../../src/core/state_machine/state_machine.ts";
-import { readPutResult } from "../../src/core/wire/messages/kv_codec.ts";
-import { keyedPuts } from "../../src/tools/cli/commands/bench/bench_target.ts";
+import { readPutResult } from "../../src/wire/key_value/kv_codec.ts";
+import { keyedPuts } from "../../src/cli/commands/bench/bench_target.ts";
 
 const contextAt = (index: number) => ({ index, term: 1, logTimeMs: 1 });
 

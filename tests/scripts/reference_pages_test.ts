@@ -3,14 +3,14 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inline } from "../../scripts/reference/markdown.ts";
 import { REFERENCE_FOLDER, referencePages } from "../../scripts/reference/reference_pages.ts";
-import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import { shownFlags } from "../../src/tools/cli/line/flag_sections.ts";
-import { loadCommands } from "../../src/tools/cli/line/help.ts";
+import { catalogue } from "../../src/cli/catalogue.ts";
+import { shownFlags } from "../../src/cli/line/flag_sections.ts";
+import { loadCommands } from "../../src/cli/line/help.ts";
 import {
   checkConfigurationFile,
   parseConfigurationFile,
-} from "../../src/tools/cli/settings/read_configuration.ts";
-import { configurableFields } from "../../src/core/config/configuration_file.ts";
+} from "../../src/cli/settings/read_configuration.ts";
+import { configurableFields } from "../../src/cli/flags/configuration_file.ts";
 
 const pages = await referencePages();
 

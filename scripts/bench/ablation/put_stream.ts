@@ -1,11 +1,8 @@
-import { SystemRandom } from "../../../src/base/runtime/system_clock.ts";
+import { SystemRandom } from "../../../src/adapters/system_clock.ts";
 import type { LogTimeMs } from "../../../src/base/types.ts";
-import {
-  COMMAND_ID_BYTES,
-  RequestIds,
-} from "../../../src/core/state_machine/exactly_once/command_id.ts";
-import { KeyPicker } from "../../../src/tools/cli/commands/bench/bench_keys.ts";
-import { keyedPuts } from "../../../src/tools/cli/commands/bench/bench_target.ts";
+import { COMMAND_ID_BYTES, RequestIds } from "../../../src/wire/messages/command_id.ts";
+import { KeyPicker } from "../../../src/cli/commands/bench/bench_keys.ts";
+import { keyedPuts } from "../../../src/cli/commands/bench/bench_target.ts";
 
 export const BATCH_PUTS = 1_000;
 

@@ -6,7 +6,7 @@
  */
 import { connect, type Socket } from "node:net";
 import { getUint32, joinBytes, putUint32 } from "../../../src/base/bytes.ts";
-import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
+import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import type { KeyValueCallbacks, KeyValueConnection } from "../own_load.ts";
 
 const PUT = 1;

@@ -25,7 +25,7 @@ import {
   WINDOW_BYTES_MAX,
 } from "../../../src/server/gateways/http/http2/http2_sender.ts";
 import { OpenStreams } from "../../../src/server/gateways/http/http2/http2_stream.ts";
-import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
+import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
 import { RequestHeaders } from "./request_headers.ts";
 

@@ -6,7 +6,7 @@
  * @module
  */
 import process from "node:process";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
 import { type KeyValueConnection, runLoad } from "../own_load.ts";
 import { BoundClient } from "./bound_client.ts";
 import { EtcdClient } from "./etcd_client.ts";

@@ -1,13 +1,13 @@
 import { FRAME_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
 import { singleKeyRange } from "../../../src/client/key_value/key_range.ts";
-import { Dial, type DialedConnection, helloOfClient } from "../../../src/core/transport/dial.ts";
-import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
+import { Dial, type DialedConnection, helloOfClient } from "../../../src/wire/connection/dial.ts";
+import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
 import {
   decodeClientMessage,
   writeClientMessage,
-} from "../../../src/core/wire/messages/client_codec.ts";
-import { decodeKvResult, encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
+} from "../../../src/wire/messages/client_codec.ts";
+import { decodeKvResult, encodeKvWatch } from "../../../src/wire/key_value/kv_codec.ts";
 import type { WatchConnection } from "../cluster.ts";
 
 const TIMEOUT_MS = 10_000;

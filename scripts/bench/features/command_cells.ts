@@ -7,8 +7,8 @@ import {
   LockRequest,
   LockResponse,
   UnlockRequest,
-} from "../../../src/core/wire/etcd/recipe_messages.ts";
-import { decodeMessage } from "../../../src/core/wire/protobuf/binary.ts";
+} from "../../../src/wire/etcd/recipe_messages.ts";
+import { decodeMessage } from "../../../src/wire/protobuf/binary.ts";
 import { elapse, eventually } from "../../../tests/e2e/kit/eventually.ts";
 import { type Cell, numberedKey, runMany, type Side, SMALL_VALUE_BYTES } from "./cell.ts";
 import { EtcdCalls, sideOf } from "./etcd_calls.ts";

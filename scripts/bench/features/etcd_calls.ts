@@ -8,9 +8,9 @@ import {
   RangeRequest,
   RangeResponse,
   TxnRequest,
-} from "../../../src/core/wire/etcd/key_value_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../src/core/wire/protobuf/binary.ts";
-import type { MessageType, Sendable } from "../../../src/core/wire/protobuf/message_type.ts";
+} from "../../../src/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../src/wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../src/wire/protobuf/message_type.ts";
 import { GrpcConnection } from "../against/grpc_connection.ts";
 import { numberedKey, runMany, type Side } from "./cell.ts";
 import type { Target, Testbed } from "./testbed.ts";

@@ -4,10 +4,7 @@
  * @module
  */
 import assert from "node:assert/strict";
-import {
-  LeaseGrantRequest,
-  LeaseLeasesRequest,
-} from "../../../src/core/wire/etcd/lease_messages.ts";
+import { LeaseGrantRequest, LeaseLeasesRequest } from "../../../src/wire/etcd/lease_messages.ts";
 import { elapse } from "../../../tests/e2e/kit/eventually.ts";
 import { EtcdWatcher } from "../against/etcd_watcher.ts";
 import { type Cell, numberedKey, runMany, type Side, SMALL_VALUE_BYTES } from "./cell.ts";

@@ -1,5 +1,5 @@
 import { elapse } from "../../../tests/e2e/kit/eventually.ts";
-import { benchKey } from "../../../src/tools/cli/commands/bench/bench_keys.ts";
+import { benchKey } from "../../../src/cli/commands/bench/bench_keys.ts";
 import type { WatchConnection } from "../cluster.ts";
 import type { KeyValueConnection } from "../own_load.ts";
 import { memoryMebibytes } from "../processes.ts";

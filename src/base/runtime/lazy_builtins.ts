@@ -3,7 +3,7 @@
  *
  * On Bun, most built-in modules are JavaScript, and loading one takes 1 to 10 ms. The files that
  * every CLI command loads therefore use these objects instead of static imports, and read no
- * property at their top level. tests/tools/cli/loading_test.ts checks the imports.
+ * property at their top level. tests/cli/loading_test.ts checks the imports.
  *
  * @module
  */

@@ -4,13 +4,9 @@
  *
  * @module
  */
-import { type PastEntry, stuckMessage } from "../../core/state_machine/state_machine_advice.ts";
+import { type PastEntry, stuckMessage } from "../../base/advice/state_machine_advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
-import {
-  isStuckAlarm,
-  type WireAlarm,
-  type WireStatus,
-} from "../../core/wire/messages/node_status.ts";
+import { isStuckAlarm, type WireAlarm, type WireStatus } from "../../wire/messages/node_status.ts";
 
 type Status = Pick<
   WireStatus,

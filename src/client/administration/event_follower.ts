@@ -6,7 +6,7 @@
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
-import type { EventsResponse } from "../../core/wire/messages/client_messages.ts";
+import type { EventsResponse } from "../../wire/messages/client_messages.ts";
 import type { RequestOptions } from "../proposer.ts";
 import { type ClusterEvent, EventMerger } from "./event_merger.ts";
 

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { formatSize } from "../../core/config/units.ts";
+import { formatSize } from "../../base/text/units.ts";
 import type {
   Address,
   Format,
@@ -15,7 +15,7 @@ import type {
   NodeId,
   Term,
 } from "../../base/types.ts";
-import type { EventsResponse, WireEvent } from "../../core/wire/messages/client_messages.ts";
+import type { EventsResponse, WireEvent } from "../../wire/messages/client_messages.ts";
 import { RECOVERY_EVENTS, recoveryKey } from "../../base/recovery_record.ts";
 
 export interface ClusterEvent {

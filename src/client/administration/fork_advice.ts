@@ -4,10 +4,10 @@
  * @module
  */
 import type { Words } from "../../base/advice.ts";
-import { NEW_SERVER_FIX } from "../../base/server_advice.ts";
+import { NEW_SERVER_FIX } from "../../base/advice/server_advice.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
-import type { LastWrite } from "../../core/wire/messages/node_status.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { LastWrite } from "../../wire/messages/node_status.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 
 export interface ForkSide {
   readonly clusterId: ClusterId;

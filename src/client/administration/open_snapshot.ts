@@ -7,8 +7,8 @@
 import { NoQuorumError, UnreachableError } from "../../base/errors.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Address } from "../../base/types.ts";
-import type { Consistency } from "../../core/wire/messages/client_messages.ts";
-import { isFromWitness } from "../../core/wire/messages/node_status.ts";
+import type { Consistency } from "../../wire/messages/client_messages.ts";
+import { isFromWitness } from "../../wire/messages/node_status.ts";
 import type { EndpointContext } from "../connections/endpoint.ts";
 import type { CallContext, OperationHost } from "../operations/operation.ts";
 import { probeMembers } from "./probe_members.ts";

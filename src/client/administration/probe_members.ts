@@ -11,8 +11,8 @@ import {
   UnreachableError,
 } from "../../base/errors.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { ClientResponse, StatusResponse } from "../../core/wire/messages/client_messages.ts";
-import { type NodeStatus, nodeStatusFromWire } from "../../core/wire/messages/node_status.ts";
+import type { ClientResponse, StatusResponse } from "../../wire/messages/client_messages.ts";
+import { type NodeStatus, nodeStatusFromWire } from "../../wire/messages/node_status.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,

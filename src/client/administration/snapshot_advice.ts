@@ -1,9 +1,9 @@
 /** Advice for a stale snapshot that lacks entries of the log of its node. */
 import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
 import { RefusedError } from "../../base/errors.ts";
-import { shellQuote } from "../../base/shell_quote.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
 import type { ClusterId, Index, NodeId } from "../../base/types.ts";
-import { flagsText, secretFileIn, withSecretFile } from "../../base/tls_advice.ts";
+import { flagsText, secretFileIn, withSecretFile } from "../../base/advice/tls_advice.ts";
 
 interface SourceNode {
   readonly nodeId: NodeId;

@@ -23,7 +23,7 @@ import type {
   Consistency,
   ReadSnapshotResponse,
   StatusResponse,
-} from "../../core/wire/messages/client_messages.ts";
+} from "../../wire/messages/client_messages.ts";
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link, type LinkOptions } from "../connections/link.ts";
 import { incompleteStateError } from "./snapshot_advice.ts";

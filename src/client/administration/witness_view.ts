@@ -5,9 +5,9 @@
  *
  * @module
  */
-import { formatDuration, formatSize } from "../../core/config/units.ts";
+import { formatDuration, formatSize } from "../../base/text/units.ts";
 import { COPIES_MIN } from "../../base/limits.ts";
-import { formatNodeIds, isOrAre } from "../../base/counted.ts";
+import { formatNodeIds, isOrAre } from "../../base/text/counted.ts";
 import type { Index, JsonObject, NodeId } from "../../base/types.ts";
 import { NOTE_PREFIXES } from "../../base/message_text.ts";
 import {
@@ -16,7 +16,7 @@ import {
   type StatusMember,
   type WireStatus,
   type WitnessDiskFault,
-} from "../../core/wire/messages/node_status.ts";
+} from "../../wire/messages/node_status.ts";
 import type { Membership } from "./membership.ts";
 
 interface Status extends Pick<WireStatus, "nodeId" | "role" | "term" | "witness"> {

@@ -1,6 +1,6 @@
 /** Advice for a client with a wrong list of endpoints. */
 import type { Words } from "../../base/advice.ts";
-import { shellQuote } from "../../base/shell_quote.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
 import type { Address } from "../../base/types.ts";
 
 /** Returns the advice for a client whose endpoints belong to different clusters. */

@@ -16,9 +16,9 @@
  */
 import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../base/limits.ts";
 import type { Clock, DialingRuntime, Random } from "../../base/runtime/runtime.ts";
-import { Backoff } from "../../core/transport/backoff.ts";
+import { Backoff } from "../../wire/connection/backoff.ts";
 import type { Address, NodeId, Term } from "../../base/types.ts";
-import type { ClientResponse, StatusResponse } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, StatusResponse } from "../../wire/messages/client_messages.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { CONNECT_TIMEOUT_MS_MAX } from "./client_connection.ts";
 import type { Endpoint, EndpointDirectory } from "./endpoint.ts";

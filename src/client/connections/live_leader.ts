@@ -7,7 +7,7 @@
  * @module
  */
 import type { NodeId } from "../../base/types.ts";
-import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
+import type { NodeStatus } from "../../wire/messages/node_status.ts";
 
 /**
  * Returns the id of the node's leader. Returns 0 if the node has no leader, or is a learner that

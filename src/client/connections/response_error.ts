@@ -17,7 +17,7 @@ import {
   TooLargeError,
 } from "../../base/errors.ts";
 import { codedReasonOf } from "../../base/reason_codes.ts";
-import type { ErrorResponse } from "../../core/wire/messages/client_messages.ts";
+import type { ErrorResponse } from "../../wire/messages/client_messages.ts";
 import { isTemporary } from "../retry_rule.ts";
 
 /**

@@ -5,8 +5,8 @@
  * @module
  */
 import { isValidityCode } from "../../base/reason_codes.ts";
-import type { HealthFinding } from "../../core/wire/messages/health_verdict.ts";
-import { notesOf } from "../../core/wire/messages/status_notes.ts";
+import type { HealthFinding } from "../../wire/messages/health_verdict.ts";
+import { notesOf } from "../../wire/messages/status_notes.ts";
 import type { ClusterState, MemberState } from "./cluster_state.ts";
 import { action, finding } from "./finding.ts";
 

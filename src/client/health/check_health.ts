@@ -6,7 +6,7 @@
  */
 import { AbortedError, DeniedError, InvalidRequestError, RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
+import type { HealthVerdict } from "../../wire/messages/health_verdict.ts";
 import type { MemberStatus } from "../administration/probe_members.ts";
 import type { RequestOptions } from "../proposer.ts";
 import type { RaftClient, StatusOfAllOptions } from "../raft_client.ts";

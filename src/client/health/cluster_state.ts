@@ -7,7 +7,7 @@
  * @module
  */
 import type { Address, NodeId } from "../../base/types.ts";
-import type { NodeStatus, StatusMember } from "../../core/wire/messages/node_status.ts";
+import type { NodeStatus, StatusMember } from "../../wire/messages/node_status.ts";
 import type { MemberStatus } from "../administration/probe_members.ts";
 import { liveLeader } from "../connections/live_leader.ts";
 import { isEmptyNode, type ProbeFailure } from "../pending/probe_failure.ts";

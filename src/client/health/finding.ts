@@ -8,7 +8,7 @@ import type {
   FindingCode,
   HealthAction,
   HealthFinding,
-} from "../../core/wire/messages/health_verdict.ts";
+} from "../../wire/messages/health_verdict.ts";
 import { INFO_NOTE_CODES } from "../../base/note_codes.ts";
 
 const CRITICAL: readonly FindingCode[] = [

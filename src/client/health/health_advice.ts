@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { COPY_SETTINGS_FIX } from "../../base/server_advice.ts";
-import { formatNodeIds } from "../../base/counted.ts";
+import { COPY_SETTINGS_FIX } from "../../base/advice/server_advice.ts";
+import { formatNodeIds } from "../../base/text/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
+import type { HealthAction } from "../../wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
 import type { ReasonCode } from "../../base/reason_codes.ts";
-import { shellQuote } from "../../base/shell_quote.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
 import { action, asAlternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";

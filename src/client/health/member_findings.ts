@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { formatDuration } from "../../core/config/units.ts";
-import { formatNodeIds } from "../../base/counted.ts";
+import { formatDuration } from "../../base/text/units.ts";
+import { formatNodeIds } from "../../base/text/counted.ts";
 import type { NodeId } from "../../base/types.ts";
-import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
-import { memberLag, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
+import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
+import { memberLag, type PendingReplacement } from "../../wire/messages/node_status.ts";
 import { isEmptyNode, type ProbeFailure } from "../pending/probe_failure.ts";
 import { action, asAlternatives, finding } from "./finding.ts";
 import {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { NodeId } from "../../base/types.ts";
-import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
+import type { HealthVerdict } from "../../wire/messages/health_verdict.ts";
 import type { ClusterState } from "./cluster_state.ts";
 import { survivesLossOf } from "./tolerance.ts";
 

@@ -9,9 +9,9 @@
  */
 import { majorityOf } from "../../base/majority.ts";
 import type { NodeId } from "../../base/types.ts";
-import { memberLag } from "../../core/wire/messages/node_status.ts";
+import { memberLag } from "../../wire/messages/node_status.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
-import { notesOf } from "../../core/wire/messages/status_notes.ts";
+import { notesOf } from "../../wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import {
   type AssessedState,

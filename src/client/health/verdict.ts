@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { credentialFlags, withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
-import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
-import { nodeStatusFromWire, type WireStatus } from "../../core/wire/messages/node_status.ts";
+import { credentialFlags, withSqlStore, withTlsFlags } from "../../base/advice/tls_advice.ts";
+import type { HealthFinding, HealthVerdict } from "../../wire/messages/health_verdict.ts";
+import { nodeStatusFromWire, type WireStatus } from "../../wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { WAIT_FOR_LEADER } from "./health_advice.ts";
 import { action, blocksDeployment, canCommit, finding, OUTAGES } from "./finding.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { HealthAction, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
+import type { HealthAction, HealthVerdict } from "../../wire/messages/health_verdict.ts";
 
 export type VerdictFields = HealthVerdict & { readonly reasons: readonly string[] };
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { formatNodeIds } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/text/counted.ts";
 import { majorityOf } from "../../base/majority.ts";
 import type { NodeId } from "../../base/types.ts";
-import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
+import type { HealthAction, HealthFinding } from "../../wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { fullWitnessProblem } from "../administration/witness_view.ts";
 import { blockedClientFindings } from "./blocked_clients.ts";

@@ -9,7 +9,7 @@
 import { checkNumber } from "../../base/checks.ts";
 import { RevisionCompactedError } from "../../base/errors.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
-import type { KvChange, KvItem } from "../../core/wire/messages/kv_messages.ts";
+import type { KvChange, KvItem } from "../../wire/key_value/kv_messages.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { KeyValueClient } from "./key_value_client.ts";
 

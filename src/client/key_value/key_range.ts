@@ -16,8 +16,8 @@ import {
   type KvList,
   type KvRange,
   PLAIN_RANGE,
-} from "../../core/wire/messages/kv_messages.ts";
-import { comesBefore } from "../../core/state_machine/byte_string.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { comesBefore } from "../../base/text/byte_string.ts";
 
 const ONE_KEY = new Uint8Array(0);
 const NO_END = new Uint8Array(1);

@@ -21,11 +21,11 @@ import {
   RevisionCompactedError,
 } from "../../base/errors.ts";
 import { LEASE_GRANT_TRIES } from "../../base/limits.ts";
-import { comesBefore } from "../../core/state_machine/byte_string.ts";
+import { comesBefore } from "../../base/text/byte_string.ts";
 import { prefixRange, rangeOfList, singleKeyRange } from "./key_range.ts";
 import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../base/types.ts";
-import type { Consistency, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../core/wire/messages/kv_codec.ts";
+import type { Consistency, QueryOutcome } from "../../wire/messages/client_messages.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../wire/key_value/kv_codec.ts";
 import {
   type KvAccessResult,
   type KvCondition,
@@ -51,12 +51,9 @@ import {
   type KvRangeResult,
   NO_CONDITION,
   PLAIN_RANGE,
-} from "../../core/wire/messages/kv_messages.ts";
-import type {
-  FirstReleaseCommand,
-  LaterReleaseCommand,
-} from "../../core/wire/messages/kv_tables.ts";
-import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import type { FirstReleaseCommand, LaterReleaseCommand } from "../../wire/key_value/kv_tables.ts";
+import { hasWrites } from "../../wire/key_value/kv_transaction_codec.ts";
 import { isNewerCommand } from "../../base/message_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {

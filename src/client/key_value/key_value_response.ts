@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OTHER_MACHINE_FIX } from "../../core/state_machine/state_machine_advice.ts";
+import { OTHER_MACHINE_FIX } from "../../base/advice/state_machine_advice.ts";
 import {
   InternalError,
   InvalidRequestError,
@@ -14,9 +14,9 @@ import {
   RevisionCompactedError,
 } from "../../base/errors.ts";
 import type { Index } from "../../base/types.ts";
-import type { QueryOutcome } from "../../core/wire/messages/client_messages.ts";
-import { decodeKvResult } from "../../core/wire/messages/kv_codec.ts";
-import type { KvItem, KvResult } from "../../core/wire/messages/kv_messages.ts";
+import type { QueryOutcome } from "../../wire/messages/client_messages.ts";
+import { decodeKvResult } from "../../wire/key_value/kv_codec.ts";
+import type { KvItem, KvResult } from "../../wire/key_value/kv_messages.ts";
 import { isUnknownQuery } from "../../base/message_text.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 

@@ -18,14 +18,14 @@ import {
 } from "../../base/errors.ts";
 import { WATCH_QUEUE_BYTES_MAX } from "../../base/limits.ts";
 import type { Bytes, Index } from "../../base/types.ts";
-import { decodeKvResult, encodeKvWatch } from "../../core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvWatch } from "../../wire/key_value/kv_codec.ts";
 import type {
   KvChange,
   KvChanges,
   KvEntry,
   KvKeys,
   KvRangeResult,
-} from "../../core/wire/messages/kv_messages.ts";
+} from "../../wire/key_value/kv_messages.ts";
 import { OPTIONS } from "../known_options.ts";
 import type { QueryOptions } from "../proposer.ts";
 import type { OpenWatch, WatchOpener, WatchReader } from "../watch_opener.ts";

@@ -10,8 +10,8 @@ import { checkNumber, toBytes } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { KEY_BYTES_MAX, LIST_BYTES_MAX, LIST_ITEMS_MAX } from "../../base/limits.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
-import { comesBefore } from "../../core/state_machine/byte_string.ts";
-import type { KvItem, KvListResult } from "../../core/wire/messages/kv_messages.ts";
+import { comesBefore } from "../../base/text/byte_string.ts";
+import type { KvItem, KvListResult } from "../../wire/key_value/kv_messages.ts";
 import { type ListOptions, readAtKnownRevision } from "./listing.ts";
 
 /** `timeoutMs` applies to each request. One page of a level can need many requests. */

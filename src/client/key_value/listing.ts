@@ -13,7 +13,7 @@
 import { NotFoundError, RevisionCompactedError } from "../../base/errors.ts";
 import { LIST_READ_AHEAD_BYTES_MAX } from "../../base/limits.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
-import type { KvListResult } from "../../core/wire/messages/kv_messages.ts";
+import type { KvListResult } from "../../wire/key_value/kv_messages.ts";
 import { pinCluster } from "../cluster_pin.ts";
 import type { QueryOptions } from "../proposer.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toText } from "../../base/runtime/escaped_text.ts";
+import { toText } from "../../base/text/escaped_text.ts";
 
 export type LockHolder = { readonly host: string; readonly pid: number; readonly since: string };
 

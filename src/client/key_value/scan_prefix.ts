@@ -4,13 +4,8 @@
  * @module
  */
 import { RefusedError } from "../../base/errors.ts";
-import { encodeKvQuery } from "../../core/wire/messages/kv_codec.ts";
-import type {
-  KvEntry,
-  KvQuery,
-  KvRange,
-  KvRangeResult,
-} from "../../core/wire/messages/kv_messages.ts";
+import { encodeKvQuery } from "../../wire/key_value/kv_codec.ts";
+import type { KvEntry, KvQuery, KvRange, KvRangeResult } from "../../wire/key_value/kv_messages.ts";
 import type { Proposer, QueryOptions } from "../proposer.ts";
 import { rangeOfList } from "./key_range.ts";
 import { expectResult } from "./key_value_response.ts";

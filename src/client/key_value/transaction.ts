@@ -35,7 +35,7 @@ import {
   type KvTransaction,
   type KvTransactionResult,
   PLAIN_RANGE,
-} from "../../core/wire/messages/kv_messages.ts";
+} from "../../wire/key_value/kv_messages.ts";
 import { OPTIONS } from "../known_options.ts";
 
 /**

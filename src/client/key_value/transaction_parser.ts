@@ -5,13 +5,13 @@
  * @module
  */
 import type * as z from "zod/mini";
-import { describeJsonFault } from "../../base/json_fault.ts";
-import { findDuplicateKeys } from "../../base/json_source.ts";
+import { describeJsonFault } from "../../base/text/json_fault.ts";
+import { findDuplicateKeys } from "../../base/text/json_source.ts";
 import { TRANSACTION_PARTS_MAX } from "../../base/limits.ts";
-import { fromBase64 } from "../../base/runtime/base64.ts";
-import { hasLostBytes, unescapeBytes } from "../../base/runtime/escaped_text.ts";
-import { nearestMatch } from "../../core/config/nearest_match.ts";
-import { UsageError } from "../../core/config/usage_error.ts";
+import { fromBase64 } from "../../base/text/base64.ts";
+import { hasLostBytes, unescapeBytes } from "../../base/text/escaped_text.ts";
+import { nearestMatch } from "../../base/text/nearest_match.ts";
+import { UsageError } from "../../base/usage_error.ts";
 import { CONDITION_FIX, type Transaction } from "./transaction.ts";
 import { compare, operations, order, transaction } from "./transaction_schema.ts";
 

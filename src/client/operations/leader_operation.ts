@@ -22,7 +22,7 @@ import type {
   ErrorResponse,
   SnapshotResponse,
   StatusResponse,
-} from "../../core/wire/messages/client_messages.ts";
+} from "../../wire/messages/client_messages.ts";
 import type { SendFailure, UnnumberedRequest } from "../connections/client_connection.ts";
 import { responseError } from "../connections/response_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";

@@ -17,7 +17,7 @@ import {
 } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../base/types.ts";
-import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../wire/messages/client_messages.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,

@@ -7,7 +7,7 @@
  * @module
  */
 import type { Clock, Random } from "../../base/runtime/runtime.ts";
-import { Backoff, type BackoffOptions } from "../../core/transport/backoff.ts";
+import { Backoff, type BackoffOptions } from "../../wire/connection/backoff.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 
 const DELAYS: BackoffOptions = { firstMs: 100, maxMs: 5_000 };

@@ -12,7 +12,7 @@ import {
 } from "../../base/errors.ts";
 import { type CodedReason, codedReasonOf } from "../../base/reason_codes.ts";
 import type { Bytes } from "../../base/types.ts";
-import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../wire/messages/client_messages.ts";
 import type { SendFailure } from "../connections/client_connection.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 import { retryError } from "../retry_error.ts";

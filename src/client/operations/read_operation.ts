@@ -11,7 +11,7 @@ import type {
   QueryFreshness,
   QueryOutcome,
   QueryRequest,
-} from "../../core/wire/messages/client_messages.ts";
+} from "../../wire/messages/client_messages.ts";
 import type { SendFailure, UnnumberedRequest } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import { responseError } from "../connections/response_error.ts";

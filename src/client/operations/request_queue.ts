@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import { OverloadedError } from "../../base/errors.ts";
 import { REQUESTS_QUEUED_BYTES_MAX, REQUESTS_QUEUED_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";

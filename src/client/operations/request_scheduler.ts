@@ -5,7 +5,7 @@
  * @module
  */
 import { ArrayQueue } from "../../base/collections/array_queue.ts";
-import { counted, isOrAre } from "../../base/counted.ts";
+import { counted, isOrAre } from "../../base/text/counted.ts";
 import {
   DeniedError,
   errorText,
@@ -15,10 +15,10 @@ import {
 } from "../../base/errors.ts";
 import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, DialingRuntime } from "../../base/runtime/runtime.ts";
-import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import { RequestIds } from "../../wire/messages/command_id.ts";
 import type { Address, ClusterId, LogTimeMs } from "../../base/types.ts";
-import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
-import type { HelloReply } from "../../core/wire/messages/hello.ts";
+import type { StatusResponse } from "../../wire/messages/client_messages.ts";
+import type { HelloReply } from "../../wire/messages/hello.ts";
 import type { NodeIdentity } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";

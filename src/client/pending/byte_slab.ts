@@ -5,7 +5,7 @@
  */
 
 import type { Bytes } from "../../base/types.ts";
-import { RESULT_COPIED_BYTES_MAX } from "../../core/wire/messages/client_codec.ts";
+import { RESULT_COPIED_BYTES_MAX } from "../../wire/messages/client_codec.ts";
 
 /** A retained small copy keeps at most this much memory alive. */
 const SLAB_BYTES = 8 * 1024;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { counted, isOrAre } from "../../base/counted.ts";
+import { counted, isOrAre } from "../../base/text/counted.ts";
 import { majorityOf } from "../../base/majority.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { ProbeFailure } from "./probe_failure.ts";

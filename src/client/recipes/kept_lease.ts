@@ -17,10 +17,10 @@ import {
   ShutdownError,
   UnknownOutcomeError,
 } from "../../base/errors.ts";
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { Clock, Runtime, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
-import type { KvLease } from "../../core/wire/messages/kv_messages.ts";
+import type { KvLease } from "../../wire/key_value/kv_messages.ts";
 import { pinCluster } from "../cluster_pin.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";

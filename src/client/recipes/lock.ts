@@ -25,7 +25,7 @@ import { checkNumber } from "../../base/checks.ts";
 import { AbortedError, InvalidRequestError, RevisionCompactedError } from "../../base/errors.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
-import type { KvEntry, KvItem } from "../../core/wire/messages/kv_messages.ts";
+import type { KvEntry, KvItem } from "../../wire/key_value/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, warnAboutOptions, warnOnce } from "../known_options.ts";

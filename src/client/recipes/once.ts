@@ -15,7 +15,7 @@ import {
   RefusedError,
   UnknownOutcomeError,
 } from "../../base/errors.ts";
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, Term } from "../../base/types.ts";
 import { pinCluster } from "../cluster_pin.ts";

@@ -17,7 +17,7 @@
  */
 import { RefusedError } from "../../base/errors.ts";
 import type { Index, Term } from "../../base/types.ts";
-import type { KvItem } from "../../core/wire/messages/kv_messages.ts";
+import type { KvItem } from "../../wire/key_value/kv_messages.ts";
 import type { Compare } from "../key_value/transaction.ts";
 import type { QueryOptions } from "../proposer.ts";
 import { lockPlaces, type LockStore } from "./lock.ts";

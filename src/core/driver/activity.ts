@@ -19,8 +19,8 @@ import type {
   NodeActivity,
   ShownMessage,
   ShownMessageKind,
-} from "../wire/messages/node_activity.ts";
-import type { PeerPayload } from "../wire/messages/peer_codec.ts";
+} from "../../wire/messages/node_activity.ts";
+import type { PeerPayload } from "../transport/peer_codec.ts";
 import type { Timers } from "./timers.ts";
 
 /** A recorder stops if it has not been read for this long. */

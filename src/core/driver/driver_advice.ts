@@ -1,6 +1,6 @@
 /** Advice for requests that a running node rejects: disk faults, limits, and diverged state. */
 import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
-import { NEW_SERVER_FIX } from "../../base/server_advice.ts";
+import { NEW_SERVER_FIX } from "../../base/advice/server_advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
 /** Returns the advice for a node that holds back the upgrade of the data format. */

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Consensus } from "../consensus/consensus.ts";
-import type { LimitReports } from "../observability/limit_reports.ts";
-import type { Logger } from "../observability/logger.ts";
+import type { LimitReports } from "./limit_reports.ts";
+import type { Logger } from "../../base/logger.ts";
 import type { Clock, FileSystem, Random } from "../../base/runtime/runtime.ts";
 import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import type { HardStateStore } from "../storage/directory/hard_state_store.ts";

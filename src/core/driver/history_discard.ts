@@ -7,7 +7,7 @@
  */
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import { EntryKind } from "../../base/types.ts";
-import { RequestIds } from "../state_machine/exactly_once/command_id.ts";
+import { RequestIds } from "../../wire/messages/command_id.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { DriverView, Inbox } from "./inbox.ts";
 import { type ProposalBatch, proposalsBytes } from "./requests/proposals.ts";

@@ -22,7 +22,7 @@ import {
   type Term,
   type TermRun,
 } from "../../base/types.ts";
-import { decodeConfiguration, type Identity } from "../wire/messages/storage_codec.ts";
+import { decodeConfiguration, type Identity } from "../../wire/messages/storage_codec.ts";
 
 /**
  * The configuration of a joining node that has not received one. The node cannot vote or campaign.

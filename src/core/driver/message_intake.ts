@@ -7,13 +7,13 @@
 import { getUint64 } from "../../base/bytes.ts";
 import type { EntriesSlice, InstallSnapshotRequest, Message } from "../consensus/messages.ts";
 import { ProtocolError } from "../../base/errors.ts";
-import { crc32 } from "../../base/runtime/checksum.ts";
+import { crc32 } from "../../base/crypto/checksum.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordPayload, verifyRecords } from "../storage/log/record.ts";
 import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
-import type { DriverMessage, PeerFrame } from "../wire/messages/peer_codec.ts";
-import type { AppendEntriesFrame } from "../wire/messages/peer_hot_codec.ts";
-import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
+import type { DriverMessage, PeerFrame } from "../transport/peer_codec.ts";
+import type { AppendEntriesFrame } from "../transport/peer_hot_codec.ts";
+import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 
 /**
  * Log records from the leader. The core returns this object as the `source` of an append effect.

@@ -15,7 +15,7 @@ import type { EntryHeader, Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import type { RaftStorage } from "../storage/stores.ts";
 import type { Index, InstanceId, NodeId, Term } from "../../base/types.ts";
-import type { WireAlarm } from "../wire/messages/node_status.ts";
+import type { WireAlarm } from "../../wire/messages/node_status.ts";
 
 export interface NodeStart {
   readonly log: Log;

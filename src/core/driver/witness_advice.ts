@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { formatNodeIds, isOrAre } from "../../base/counted.ts";
+import { formatNodeIds, isOrAre } from "../../base/text/counted.ts";
 import { RefusedError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/types.ts";
 

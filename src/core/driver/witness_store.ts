@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { formatSize } from "../config/units.ts";
+import { formatSize } from "../../base/text/units.ts";
 import {
   WITNESS_FREE_BYTES_MIN,
   WITNESS_POLL_MS,
@@ -19,7 +19,7 @@ import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { RecordBatch } from "../storage/log/log.ts";
 import { recordHeader } from "../storage/log/record.ts";
 import type { LogTimeMs } from "../../base/types.ts";
-import type { WitnessDiskFault, WitnessStatus } from "../wire/messages/node_status.ts";
+import type { WitnessDiskFault, WitnessStatus } from "../../wire/messages/node_status.ts";
 import type { Note } from "../../base/note_codes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { LogTime } from "./log_time.ts";

@@ -2,7 +2,7 @@
  * Tracks the active version of a state machine as the log is applied. Ensures that the state
  * machine never receives an entry or a snapshot of a version that it does not support.
  */
-import { NEWER_MACHINE_FIX, olderRulesFix } from "./state_machine_advice.ts";
+import { NEWER_MACHINE_FIX, olderRulesFix } from "../../base/advice/state_machine_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { BadDataError } from "../../base/errors.ts";
 import {

@@ -11,7 +11,7 @@
  * @module
  */
 
-import { crc32 } from "../../base/runtime/checksum.ts";
+import { crc32 } from "../../base/crypto/checksum.ts";
 
 /** Inputs of at least this size are hashed with the runtime's native CRC-32. */
 export const LARGE_BYTES = 2048;

@@ -21,10 +21,10 @@
  * @module
  */
 import type { Words } from "../../base/advice.ts";
-import { BAD_SNAPSHOT_FIX } from "./state_machine_advice.ts";
+import { BAD_SNAPSHOT_FIX } from "../../base/advice/state_machine_advice.ts";
 import { assert } from "../../base/assert.ts";
 import { BadDataError } from "../../base/errors.ts";
-import { crc32 } from "../../base/runtime/checksum.ts";
+import { crc32 } from "../../base/crypto/checksum.ts";
 import { INTEGER_MAX } from "../../base/types.ts";
 import type { ByteSource } from "./byte_source.ts";
 import { getUint32 } from "../../base/bytes.ts";

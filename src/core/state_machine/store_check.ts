@@ -8,7 +8,7 @@ import {
   otherLibraryCopyError,
   otherLibraryReleaseError,
   wrappedStoreError,
-} from "./state_machine_advice.ts";
+} from "../../base/advice/state_machine_advice.ts";
 import { BUILT_IN, type BuiltInParts, LIBRARY_COPY, PARTS_VERSION } from "./store.ts";
 
 /** The objects through which a built-in store offers a feature, each with one of its methods. */

@@ -20,8 +20,8 @@
  */
 import { assert } from "../../base/assert.ts";
 import { getUint32, getUint64, putUint32, putUint64 } from "../../base/bytes.ts";
-import { counted } from "../../base/counted.ts";
-import { crc32 } from "../../base/runtime/checksum.ts";
+import { counted } from "../../base/text/counted.ts";
+import { crc32 } from "../../base/crypto/checksum.ts";
 import { type Bytes, INTEGER_MAX } from "../../base/types.ts";
 
 export const CHECKED_HEADER_BYTES = 32;

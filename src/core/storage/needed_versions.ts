@@ -8,7 +8,7 @@ import {
   machineVersionOf,
   type MachineVersions,
 } from "../../base/types.ts";
-import { decodeConfiguration } from "../wire/messages/storage_codec.ts";
+import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import type { Log } from "./log/log.ts";
 import { recordEnd, recordKind } from "./log/record.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";

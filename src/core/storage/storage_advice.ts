@@ -1,14 +1,14 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
-import { NEW_SERVER_FIX, START_ONCE } from "../../base/server_advice.ts";
-import { shellQuote } from "../../base/shell_quote.ts";
+import { NEW_SERVER_FIX, START_ONCE } from "../../base/advice/server_advice.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import {
   flagsText,
   rescueCopyFlags,
   SECRET_FILE_FLAG,
   startFlagsText,
-} from "../../base/tls_advice.ts";
+} from "../../base/advice/tls_advice.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";

@@ -13,10 +13,10 @@
 import type { AppendEntriesRequest } from "../consensus/messages.ts";
 import type { ByteStream, ByteStreamHandler } from "../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { FrameDecoder } from "../wire/format/frame.ts";
-import type { Hello, HelloReply } from "../wire/messages/hello.ts";
-import type { PeerFrame, PeerPayload } from "../wire/messages/peer_codec.ts";
-import type { Keepalive } from "../wire/messages/peer_hot_codec.ts";
+import type { FrameDecoder } from "../../wire/format/frame.ts";
+import type { Hello, HelloReply } from "../../wire/messages/hello.ts";
+import type { PeerFrame, PeerPayload } from "./peer_codec.ts";
+import type { Keepalive } from "./peer_hot_codec.ts";
 
 export interface PeerAddress {
   readonly id: NodeId;

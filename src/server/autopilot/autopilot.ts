@@ -15,15 +15,15 @@
  *
  * @module
  */
-import { errorWithFix } from "../backup/backup_keeper.ts";
-import { BackupSchedule } from "../backup/node_backups.ts";
-import { claimRevision } from "../backup/restore_backup.ts";
+import { errorWithFix } from "../backup/schedule/backup_keeper.ts";
+import { BackupSchedule } from "../backup/schedule/node_backups.ts";
+import { claimRevision } from "../backup/restore/restore_backup.ts";
 import { isDrillId } from "../../base/drill_id.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { JOINER_PROBE_MS } from "../../base/limits.ts";
 import { RemovalRecordedError, RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
-import type { LogFields } from "../../core/observability/logger.ts";
+import type { LogFields } from "../../base/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import {
   identityPath,
@@ -31,9 +31,9 @@ import {
   writeIdentity,
 } from "../../core/storage/directory/identity_file.ts";
 import { checkPlaintextAllowed } from "../../core/storage/directory/tls_settings_file.ts";
-import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
+import { resetToJoiner } from "../repair/quarantine.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { originOfRestore } from "../startup/choose_origin.ts";
 import { notADrillFix } from "./autopilot_advice.ts";
 import { provisionByDiscovery, provisionWithFixedId } from "./provision.ts";

@@ -1,6 +1,6 @@
 /** Advice for problems that the autopilot cannot repair. */
-import { shellQuote } from "../../base/shell_quote.ts";
-import { formatDuration } from "../../core/config/units.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
+import { formatDuration } from "../../base/text/units.ts";
 
 export const NO_QUORUM_FIX: string = "start a majority of the voters with their data " +
   "directories; if those are permanently lost, stop the nodes that still have data and run " +

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import type { ScheduleOptions } from "../backup/node_backups.ts";
+import type { ScheduleOptions } from "../backup/schedule/node_backups.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import type { NodeOptions } from "../node/options/node_options.ts";
-import type { Logger } from "../../core/observability/logger.ts";
+import type { Logger } from "../../base/logger.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { StartupReason } from "../startup/startup_decision.ts";
 import type { BackupFacts } from "../startup/startup_facts.ts";
 import type { Address } from "../../base/types.ts";
-import type { Hello, MachineFields } from "../../core/wire/messages/hello.ts";
+import type { Hello, MachineFields } from "../../wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
 /** The node options that the autopilot determines before it starts a node. */

@@ -19,8 +19,8 @@ import {
   isWildcard,
   normalizeAddress,
   parseAddress,
-} from "../../core/config/address.ts";
-import { UsageError } from "../../core/config/usage_error.ts";
+} from "../../base/text/parse_address.ts";
+import { UsageError } from "../../base/usage_error.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { Routes } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";

@@ -14,7 +14,7 @@ import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import { DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Address, Index, NodeId, Removal } from "../../base/types.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { AutopilotOptions, DiscoverySettings, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
 import { AdminClient } from "./admin_client.ts";

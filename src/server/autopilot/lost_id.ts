@@ -12,10 +12,10 @@
  * @module
  */
 import { LOST_ID_FIX, lostRoleFix } from "./autopilot_advice.ts";
-import { formatNodeIds } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/text/counted.ts";
 import type { Address, Member } from "../../base/types.ts";
-import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
-import type { StatusMember } from "../../core/wire/messages/node_status.ts";
+import type { StatusResponse } from "../../wire/messages/client_messages.ts";
+import type { StatusMember } from "../../wire/messages/node_status.ts";
 import type { DiscoverySettings } from "./autopilot_options.ts";
 import type { ProbeOutcome } from "./admin_client.ts";
 

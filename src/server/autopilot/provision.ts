@@ -5,8 +5,8 @@
  * @module
  */
 import { InvalidRequestError } from "../../base/errors.ts";
-import { describeKind, otherKindFix } from "../../core/state_machine/state_machine_advice.ts";
-import { readBackupContents, restoreBackup } from "../backup/restore_backup.ts";
+import { describeKind, otherKindFix } from "../../base/advice/state_machine_advice.ts";
+import { readBackupContents, restoreBackup } from "../backup/restore/restore_backup.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import { deriveClusterId, discoveredClusterId } from "../startup/cluster_id.ts";
 import {
@@ -22,10 +22,10 @@ import {
 } from "../../core/storage/directory/directory_steps.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
 import { BOOTSTRAP_FILE } from "../../core/storage/directory/bootstrap_file.ts";
-import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
-import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
+import { resetToJoiner } from "../repair/quarantine.ts";
+import { hasAutomaticRestoreMark } from "../repair/restore_directory.ts";
 import { FORMAT_MIN, MachineKind, type NodeId } from "../../base/types.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { isOtherKind } from "../startup/decide_kind.ts";
 import type { AutopilotOptions, ConfiguredIdStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";

@@ -7,9 +7,9 @@
  *
  * @module
  */
-import { refuseHello } from "../../core/wire/messages/hello.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import { silentLogger } from "../../core/observability/logger.ts";
+import { refuseHello } from "../../wire/messages/hello.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
+import { silentLogger } from "../../base/logger.ts";
 import { Port } from "../node/port/port.ts";
 import { emptyBootstrapState } from "../startup/startup_facts.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";

@@ -19,23 +19,16 @@ import { ClonedNodeError } from "../node/peers/clone_mark.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { NEW_IDENTITY, REJOINING_MARK } from "../../core/storage/directory/directory_steps.ts";
-import type { Problem, ProblemKind } from "../../core/storage/inspection/problem.ts";
-import {
-  type DirectoryReport,
-  verifyDirectory,
-} from "../../core/storage/inspection/verify_directory.ts";
+import type { Problem, ProblemKind } from "../../core/storage/problem.ts";
+import { type DirectoryReport, verifyDirectory } from "../inspection/verify_directory.ts";
 import {
   beginQuarantine,
   completeQuarantines,
   findQuarantines,
   resetForRejoin,
   resetToJoiner,
-} from "../../core/storage/repair/quarantine.ts";
-import {
-  quarantineName,
-  rejoinDirectory,
-  RejoinSpaceError,
-} from "../../core/storage/repair/rejoin_directory.ts";
+} from "../repair/quarantine.ts";
+import { quarantineName, rejoinDirectory, RejoinSpaceError } from "../repair/rejoin_directory.ts";
 import { NewerFormatError } from "../../core/storage/storage_errors.ts";
 import {
   type Address,
@@ -46,7 +39,7 @@ import {
   type Member,
   WITNESS_FORMAT,
 } from "../../base/types.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { AdminClient, type LeaderProbe, NoMemberError, type ProbeOutcome } from "./admin_client.ts";
 import { findLostIdCandidates } from "./lost_id.ts";

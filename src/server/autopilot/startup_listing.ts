@@ -5,9 +5,9 @@
  *
  * @module
  */
-import { listOutline } from "../backup/archive_listing.ts";
-import type { Backup } from "../backup/backup_names.ts";
-import { ScanCache, scanDestination } from "../backup/destination_survey.ts";
+import { listOutline } from "../backup/archive/archive_listing.ts";
+import type { Backup } from "../backup/destination/backup_names.ts";
+import { ScanCache, scanDestination } from "../backup/restore/destination_survey.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";

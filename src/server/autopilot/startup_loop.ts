@@ -11,7 +11,7 @@
  * @module
  */
 import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
-import type { Backup } from "../backup/backup_names.ts";
+import type { Backup } from "../backup/destination/backup_names.ts";
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { DeniedError, NotFoundError, RefusedError } from "../../base/errors.ts";
 import { BOOTSTRAP_DELAY_MS, JOINER_PROBE_MS } from "../../base/limits.ts";
@@ -38,11 +38,11 @@ import { syncAncestors } from "../../core/storage/directory/directory_steps.ts";
 import { readBootstrap, writeBootstrap } from "../../core/storage/directory/bootstrap_file.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
-import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
-import { encodeHandshake } from "../../core/wire/messages/hello_codec.ts";
+import { type HelloReply, refuseHello } from "../../wire/messages/hello.ts";
+import { encodeHandshake } from "../../wire/messages/hello_codec.ts";
 import { withUninitializedPrefix } from "../../base/message_text.ts";
-import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
-import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { BootstrapState } from "../../wire/messages/bootstrap_state.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { AutopilotOptions, DiscoverySettings } from "./autopilot_options.ts";
 import type { ProbeOutcome } from "./admin_client.ts";
 import { type ListingResult, StartupListing } from "./startup_listing.ts";

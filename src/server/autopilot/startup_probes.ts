@@ -10,7 +10,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import { classifyReply, type Prober } from "../startup/probe_result.ts";
 import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
 import { type Address, ANY_ID, type ClusterId } from "../../base/types.ts";
-import type { Hello } from "../../core/wire/messages/hello.ts";
+import type { Hello } from "../../wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isIpAddress } from "./discovery.ts";
 import { AdminClient, type ProbeOutcome } from "./admin_client.ts";

@@ -8,10 +8,10 @@ import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { canStreamWithLength, proxyFor } from "../../base/runtime/fetch_behavior.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import { BackupKeys, NO_KEYS } from "./backup_keys.ts";
-import type { Destination } from "./destination.ts";
-import { FolderDestination } from "./folder_destination.ts";
-import type { S3Credentials } from "./s3_credentials.ts";
+import { BackupKeys, NO_KEYS } from "./encryption/backup_keys.ts";
+import type { Destination } from "./destination/destination.ts";
+import { FolderDestination } from "./destination/folder_destination.ts";
+import type { S3Credentials } from "./s3/s3_credentials.ts";
 
 /** Where backups are stored. */
 export interface BackupLocation {
@@ -122,7 +122,7 @@ export async function openLocation(
   }
   const { credentials, environment = {} } = s3!;
   if (typeof credentials !== "function") checkCredentials(credentials);
-  const { s3Destination } = await import("./s3_destination.ts");
+  const { s3Destination } = await import("./s3/s3_destination.ts");
   return s3Destination({
     ...bucket,
     keys,
@@ -155,7 +155,7 @@ function openKeys({ clock }: Runtime, key: BackupLocation["key"]): BackupKeys {
   }
   return new BackupKeys({
     read: typeof key === "string" ? () => key : key,
-    loadCipher: async () => await (await import("./age_cipher.ts")).loadAgeCipher(),
+    loadCipher: async () => await (await import("./encryption/age_cipher.ts")).loadAgeCipher(),
     clock,
   });
 }

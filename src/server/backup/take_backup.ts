@@ -6,11 +6,11 @@
  */
 import { assert } from "../../base/assert.ts";
 import { joinBytes } from "../../base/bytes.ts";
-import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
+import type { RetentionPolicy } from "../../base/text/retention_policy.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { BACKUP_LEFTOVER_MS } from "../../base/limits.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
-import { Sha256 } from "../../base/runtime/sha256.ts";
+import { Sha256 } from "../../base/crypto/sha256.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import {
   headerBytes,
@@ -18,28 +18,34 @@ import {
   type SnapshotMeta,
 } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
-import { archiveFolder, type Chunk } from "./archive_chunk.ts";
-import { eachChunk, listRecent } from "./archive_listing.ts";
-import { shortRetentionAdvice } from "./backup_advice.ts";
-import { decryptBackup, labelOfBackup, matchesName, readBlock, readBlocks } from "./backup_file.ts";
+import { archiveFolder, type Chunk } from "./archive/archive_chunk.ts";
+import { eachChunk, listRecent } from "./archive/archive_listing.ts";
+import { shortRetentionAdvice } from "./destination/backup_advice.ts";
+import {
+  decryptBackup,
+  labelOfBackup,
+  matchesName,
+  readBlock,
+  readBlocks,
+} from "./destination/backup_file.ts";
 import {
   type Backup,
   backupFileName,
   backupsInListing,
   clusterFilePrefix,
   parseBackupName,
-} from "./backup_names.ts";
-import type { DestinationIo } from "./destination.ts";
-import { writeProtected } from "./encryption_marker.ts";
+} from "./destination/backup_names.ts";
+import type { DestinationIo } from "./destination/destination.ts";
+import { writeProtected } from "./destination/encryption_marker.ts";
 import { type FileContent, inSlices } from "./file_content.ts";
-import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
+import { findForeignBackup, ForeignBackupError } from "./destination/foreign_backups.ts";
 import {
   backupsWithinPeriod,
   expiredBackups,
   expiredUnverified,
   longestRetentionMs,
   medianIntervalMs,
-} from "./retention.ts";
+} from "./destination/retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
 export interface BackedUpCluster {

@@ -4,12 +4,12 @@
  * @module
  */
 import { assessFromNode } from "../../client/health/verdict.ts";
-import type { Metric } from "../../core/observability/metric_catalogue.ts";
-import type { NodeReadings } from "../../core/observability/node_readings.ts";
+import type { Metric } from "../observability/metric_catalogue.ts";
+import type { NodeReadings } from "../../core/driver/node_readings.ts";
 import {
   loadPrometheusMetrics,
   type PrometheusMetrics,
-} from "../../core/observability/prometheus_metrics.ts";
+} from "../observability/prometheus_metrics.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { HttpResponse } from "./http/calls.ts";
 

@@ -13,8 +13,8 @@
 import { liveLeader } from "../../client/connections/live_leader.ts";
 import { assessFromNode, unknownVerdict } from "../../client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../client/health/verdict_text.ts";
-import type { NodeReadings } from "../../core/observability/node_readings.ts";
-import { isFromWitness } from "../../core/wire/messages/node_status.ts";
+import type { NodeReadings } from "../../core/driver/node_readings.ts";
+import { isFromWitness } from "../../wire/messages/node_status.ts";
 import { type HttpResponse, JSON_TYPE, TEXT_TYPE } from "./http/calls.ts";
 import { publicStatus } from "./public_status.ts";
 

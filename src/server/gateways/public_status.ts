@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { WireStatus } from "../../core/wire/messages/node_status.ts";
+import type { WireStatus } from "../../wire/messages/node_status.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
 import { replaceStuckReason } from "../../base/message_text.ts";
 

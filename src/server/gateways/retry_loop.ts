@@ -19,12 +19,12 @@ import type {
   QuerySink,
   Requests,
 } from "../../core/driver/requests/requests.ts";
-import type { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
+import type { RequestIds } from "../../wire/messages/command_id.ts";
 import type {
   ProposalOutcome,
   QueryFreshness,
   QueryOutcome,
-} from "../../core/wire/messages/client_messages.ts";
+} from "../../wire/messages/client_messages.ts";
 import { errorCodeOf } from "../node/clients/error_code.ts";
 import { ForwardedError } from "../node/clients/forwarder.ts";
 import type { UnsentResponses } from "../../core/driver/unsent_responses.ts";

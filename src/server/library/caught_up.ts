@@ -13,7 +13,7 @@ import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Index } from "../../base/types.ts";
 import { LINEARIZABLE } from "../../core/driver/requests/reads.ts";
 import type { RaftNode } from "../node/raft_node.ts";
-import type { WaitOptions } from "../node/wait_limiter.ts";
+import type { WaitOptions } from "../node/clients/wait_limiter.ts";
 
 const RETRY_MS = 50;
 

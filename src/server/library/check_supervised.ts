@@ -20,12 +20,12 @@ import {
   REPLACE_AFTER_MS_DEFAULT,
 } from "../../base/limits.ts";
 import { knownOptions } from "../../client/known_options.ts";
-import { isWildcard } from "../../core/config/address.ts";
-import { parseRetention } from "../../core/config/retention_policy.ts";
-import { UsageError } from "../../core/config/usage_error.ts";
+import { isWildcard } from "../../base/text/parse_address.ts";
+import { parseRetention } from "../../base/text/retention_policy.ts";
+import { UsageError } from "../../base/usage_error.ts";
 import { builtInParts } from "../../core/state_machine/store_adapter.ts";
 import { isFilePath, parseEntries } from "../autopilot/discovery.ts";
-import { NO_ARCHIVE_FIX } from "../backup/backup_advice.ts";
+import { NO_ARCHIVE_FIX } from "../backup/destination/backup_advice.ts";
 import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
 import { OPENERS, resolveListen } from "../node/options/check_options.ts";
 import { timingOf } from "../node/options/derived_options.ts";

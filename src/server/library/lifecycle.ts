@@ -7,13 +7,13 @@
 import { checkNumber } from "../../base/checks.ts";
 import { AbortedError, NoQuorumError } from "../../base/errors.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { type Logger, silentLogger } from "../../core/observability/logger.ts";
+import { type Logger, silentLogger } from "../../base/logger.ts";
 import { TLS_REVOKED_FILE } from "../../core/storage/directory/tls_settings_file.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { NodeOptions } from "../node/options/node_options.ts";
 import type { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
-import type { WaitOptions } from "../node/wait_limiter.ts";
+import type { WaitOptions } from "../node/clients/wait_limiter.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import { openApiPort, openEtcdPort } from "./gateways.ts";
 import { loadLeave } from "./optional_parts.ts";

@@ -6,12 +6,8 @@
  */
 import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import {
-  type Logger,
-  loggerWithFields,
-  withAdaptedLogger,
-} from "../../core/observability/logger.ts";
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { type Logger, loggerWithFields, withAdaptedLogger } from "../../base/logger.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { Address } from "../../base/types.ts";
 import { SharedPort } from "../node/port/shared_port.ts";
 import { checkNodeOptions, resolveListen } from "../node/options/check_options.ts";

@@ -14,23 +14,23 @@ import {
   reportUnknownOptions,
 } from "../../base/checks.ts";
 import { InvalidRequestError, NotFoundError } from "../../base/errors.ts";
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { knownOptions } from "../../client/known_options.ts";
 import { checkFileAccess } from "../../core/storage/directory/foreign_files.ts";
-import { recoverDirectory } from "../../core/storage/repair/recover_directory.ts";
-import {
-  planRecovery,
-  readSurvivor,
-  type SurvivingDirectory,
-} from "../../core/storage/repair/survivors.ts";
+import { recoverDirectory } from "../repair/recover_directory.ts";
+import { planRecovery, readSurvivor, type SurvivingDirectory } from "../repair/survivors.ts";
 import { openLocation } from "../backup/backup_location.ts";
-import { type BackupSelection, chooseBackup, selectBackups } from "../backup/choose_backup.ts";
-import type { Destination } from "../backup/destination.ts";
-import { issuedRevisions } from "../backup/issued_revisions.ts";
-import { restoreManually } from "../backup/manual_restore.ts";
-import { parseTarget, TARGET_FORMS } from "../backup/replay_plan.ts";
-import { keyIdOfBackup, verifyStoredBackup } from "../backup/verify_stored_backup.ts";
+import {
+  type BackupSelection,
+  chooseBackup,
+  selectBackups,
+} from "../backup/restore/choose_backup.ts";
+import type { Destination } from "../backup/destination/destination.ts";
+import { issuedRevisions } from "../backup/restore/issued_revisions.ts";
+import { restoreManually } from "../backup/restore/manual_restore.ts";
+import { parseTarget, TARGET_FORMS } from "../backup/restore/replay_plan.ts";
+import { keyIdOfBackup, verifyStoredBackup } from "../backup/restore/verify_stored_backup.ts";
 import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
   BackupChoice,

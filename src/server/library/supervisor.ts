@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeText } from "../../base/decode_text.ts";
+import { decodeText } from "../../base/text/decode_text.ts";
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
   ARCHIVE_KEEP_MS_DEFAULT,
@@ -15,10 +15,10 @@ import {
 import { deriveRuntime } from "../../base/runtime/derive_runtime.ts";
 import type { Routes, Runtime } from "../../base/runtime/runtime.ts";
 import { CLUSTER_DEFAULT } from "../../base/types.ts";
-import { parseRetention } from "../../core/config/retention_policy.ts";
-import type { Logger } from "../../core/observability/logger.ts";
+import { parseRetention } from "../../base/text/retention_policy.ts";
+import type { Logger } from "../../base/logger.ts";
 import { readMembership } from "../../core/storage/directory/identity_file.ts";
-import { Credentials, hasSecret, readableFiles } from "../../core/transport/credentials.ts";
+import { Credentials, hasSecret, readableFiles } from "../../wire/security/credentials.ts";
 import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
 import { runAutopilot } from "../autopilot/autopilot.ts";
 import type { AutopilotOptions, DiscoverySettings } from "../autopilot/autopilot_options.ts";

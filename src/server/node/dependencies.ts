@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { TaskScope } from "./task_scope.ts";
+import type { TaskScope } from "../../base/runtime/task_scope.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { TcpTransport } from "../../core/transport/tcp_transport.ts";
-import type { Journal } from "../../core/observability/journal.ts";
+import type { Journal } from "../observability/journal.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../core/storage/directory/data_directory.ts";
 import type { RaftStorage } from "../../core/storage/stores.ts";

@@ -7,7 +7,7 @@
  */
 import type { PendingWrites } from "../../client/pending/pending_writes.ts";
 import type { Requests } from "../../core/driver/requests/requests.ts";
-import type { CallReadings, NodeReadings } from "../../core/observability/node_readings.ts";
+import type { CallReadings, NodeReadings } from "../../core/driver/node_readings.ts";
 import type { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";

@@ -11,10 +11,14 @@ import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { Gateway } from "./gateway.ts";
 import type { ClientService } from "./clients/client_service.ts";
-import { type LeaderRunner, type PauseDeadlines, TRANSACTION_MS } from "./leader_runner.ts";
+import {
+  type LeaderRunner,
+  type PauseDeadlines,
+  TRANSACTION_MS,
+} from "./store_services/leader_runner.ts";
 import type { LeaderPriorities } from "./leadership/leader_priorities.ts";
 import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
-import { TaskScope } from "./task_scope.ts";
+import { TaskScope } from "../../base/runtime/task_scope.ts";
 
 interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "transport"> {
   readonly clients: ClientService;

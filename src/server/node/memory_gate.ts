@@ -25,11 +25,11 @@ import type { MemoryGauge, MemoryReading } from "../../base/runtime/runtime.ts";
 import { reserveBytes, spareMemoryBytes } from "../../base/runtime/spare_memory.ts";
 import type { Index } from "../../base/types.ts";
 import { REQUEST_COPIES } from "../../base/runtime/memory_budgets.ts";
-import { formatSize } from "../../core/config/units.ts";
-import { memoryFix } from "../../core/state_machine/state_machine_advice.ts";
+import { formatSize } from "../../base/text/units.ts";
+import { memoryFix } from "../../base/advice/state_machine_advice.ts";
 import type { CommandGrowth, StoreMemory } from "../../core/state_machine/store.ts";
 import type { Dependencies } from "./dependencies.ts";
-import type { GarbageCollector } from "./garbage_collector.ts";
+import type { GarbageCollector } from "../../base/runtime/garbage_collector.ts";
 
 /** A state below this share of the node's memory is not the cause of a shortage, and may grow. */
 const STATE_SHARE_MIN = 1 / 8;

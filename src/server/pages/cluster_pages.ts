@@ -6,12 +6,12 @@
  */
 import { joinAddress } from "../../base/address.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { parseAddress } from "../../core/config/address.ts";
+import { parseAddress } from "../../base/text/parse_address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
-import type { PageCommand } from "../../core/wire/messages/live_view.ts";
+import type { PageCommand } from "../../wire/pages/live_view.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import { LoadHistory } from "./feeds/load_history.ts";

@@ -10,15 +10,15 @@
  */
 import { hostOf } from "../../base/address.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { parseAddress } from "../../core/config/address.ts";
+import { parseAddress } from "../../base/text/parse_address.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import type { Logger } from "../../core/observability/logger.ts";
-import type { NodeReadings } from "../../core/observability/node_readings.ts";
+import type { Logger } from "../../base/logger.ts";
+import type { NodeReadings } from "../../core/driver/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Clock, Network, PeerCertificate } from "../../base/runtime/runtime.ts";
-import type { Credentials } from "../../core/transport/credentials.ts";
+import type { Credentials } from "../../wire/security/credentials.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
+import type { WireEvent } from "../../wire/messages/client_messages.ts";
 import { NamedListener } from "../node/port/named_listener.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import type { DataNode } from "./data/data_pages.ts";

@@ -24,17 +24,17 @@ import {
   STARTING,
 } from "../gateways/probe_pages.ts";
 import { hasErrorText, HIDDEN_DETAILS, publicStatus } from "../gateways/public_status.ts";
-import type { NodeReadings } from "../../core/observability/node_readings.ts";
+import type { NodeReadings } from "../../core/driver/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Address, JsonObject, LeaderPriority, NodeId } from "../../base/types.ts";
-import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
+import type { WireEvent } from "../../wire/messages/client_messages.ts";
 import {
   isFromWitness,
   isStuckAlarm,
   knownMatchIndex,
   memberLag,
   type StatusMember,
-} from "../../core/wire/messages/node_status.ts";
+} from "../../wire/messages/node_status.ts";
 import { maySeeErrorTexts } from "./keys/key_access.ts";
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";

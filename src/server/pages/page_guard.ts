@@ -11,10 +11,10 @@
  * @module
  */
 import { NO_TOKEN, operatorRequiredMessage, TOKEN_REQUIRED } from "./page_advice.ts";
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import { sha256Of } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/crypto/sha256.ts";
 import { callerOf } from "../node/clients/caller.ts";
 import type { PageRequest } from "./page_server.ts";
 

@@ -35,11 +35,11 @@ import type {
   PeerCertificate,
   TimerHandle,
 } from "../../base/runtime/runtime.ts";
-import { expiryReason } from "../../core/transport/certificate_expiry.ts";
-import type { Credentials } from "../../core/transport/credentials.ts";
-import { hostProblem } from "../../core/transport/node_identity.ts";
-import { securedNetwork } from "../../core/transport/secured_network.ts";
-import { onDistrust } from "../../core/transport/trusted_connections.ts";
+import { expiryReason } from "../../wire/security/certificate_expiry.ts";
+import type { Credentials } from "../../wire/security/credentials.ts";
+import { hostProblem } from "../../wire/security/node_identity.ts";
+import { securedNetwork } from "../../wire/security/secured_network.ts";
+import { onDistrust } from "../../wire/security/trusted_connections.ts";
 
 export interface PageRequest {
   /** See {@linkcode authorizationOf}. */

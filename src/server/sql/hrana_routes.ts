@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
-import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
+import { isOperatorCall } from "../../wire/messages/operator_call.ts";
+import { decodeStaleCall } from "../../wire/messages/stale_call.ts";
 import { invalidRequest, Problem } from "../gateways/api/problems.ts";
 import {
   sqlErrorBody,

@@ -4,10 +4,10 @@
  * @module
  */
 import { checkNumber, checkOptions, invalidArgument } from "../../base/checks.ts";
-import { detectDialingRuntime } from "../../base/runtime/detect.ts";
+import { detectDialingRuntime } from "../../adapters/detect.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { knownOptions } from "../../client/known_options.ts";
-import { Backoff } from "../../core/transport/backoff.ts";
+import { Backoff } from "../../wire/connection/backoff.ts";
 import { isSafeToRetry } from "./retryable_error.ts";
 
 const ATTEMPTS_DEFAULT = 10;

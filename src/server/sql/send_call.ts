@@ -19,7 +19,7 @@ import {
   sendCall,
 } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
+import { decodeStaleCall } from "../../wire/messages/stale_call.ts";
 import type { Raft } from "../library/raft.ts";
 import { parseFollowerRead } from "../../stores/sql/protocol/follower_pipeline.ts";
 import { isLeaseCall } from "../../stores/sql/protocol/lease_call.ts";

@@ -11,7 +11,7 @@ import type {
   WatchHost,
   WatchReader,
 } from "../../core/state_machine/machine_watches.ts";
-import { decodeLiveMessage } from "../../core/wire/messages/live_query_messages.ts";
+import { decodeLiveMessage } from "../../wire/messages/live_query_messages.ts";
 import type { LiveSql } from "../../stores/sql/live/live_sql.ts";
 
 export class SqlWatches implements MachineWatches {

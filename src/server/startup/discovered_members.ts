@@ -23,7 +23,7 @@ import {
   type Member,
   SPARE_FORMAT,
 } from "../../base/types.ts";
-import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
+import type { BootstrapState } from "../../wire/messages/bootstrap_state.ts";
 import type { ClusterOrigin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { formatDuration } from "../../core/config/units.ts";
-import { counted } from "../../base/counted.ts";
-import { shellQuote } from "../../base/shell_quote.ts";
+import { formatDuration } from "../../base/text/units.ts";
+import { counted } from "../../base/text/counted.ts";
+import { shellQuote } from "../../base/text/shell_quote.ts";
 import type { SeenCluster, StartupReason } from "./startup_decision.ts";
 
 const ADVERTISE_FIX = "set --advertise to the address at which other nodes reach this machine";

@@ -11,7 +11,7 @@
  */
 import { prefixRange, singleKeyRange } from "../../client/key_value/key_range.ts";
 import type { Missing } from "../../core/state_machine/machine_access.ts";
-import { splitEtcdId } from "../../core/wire/messages/etcd_id.ts";
+import { splitEtcdId } from "../../wire/key_value/etcd_id.ts";
 import type {
   KvAccessRule,
   KvCommand,
@@ -22,7 +22,7 @@ import type {
   KvPut,
   KvPutOperation,
   KvTransaction,
-} from "../../core/wire/messages/kv_messages.ts";
+} from "../../wire/key_value/kv_messages.ts";
 
 interface Traits<Command> {
   /** Lists what the command can add. Both the quota and the memory limit use this list. */

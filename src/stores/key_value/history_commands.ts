@@ -8,7 +8,7 @@
  * @module
  */
 import { HISTORY_BYTES_MAX } from "../../base/limits.ts";
-import { encodeKvCommand } from "../../core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../wire/key_value/kv_codec.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 
 const MIB = 1024 * 1024;

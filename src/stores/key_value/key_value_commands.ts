@@ -6,7 +6,7 @@
  */
 import { unreachable } from "../../base/assert.ts";
 import { isSameBytes } from "../../base/bytes.ts";
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import {
   HISTORY_BYTES_MAX,
   HISTORY_CHANGES_MAX,
@@ -16,7 +16,7 @@ import {
 } from "../../base/limits.ts";
 import { orElse } from "../../base/or_else.ts";
 import { type Index, INTEGER_MAX } from "../../base/types.ts";
-import { decodeKvResult } from "../../core/wire/messages/kv_codec.ts";
+import { decodeKvResult } from "../../wire/key_value/kv_codec.ts";
 import type {
   KvCommand,
   KvCompact,
@@ -34,8 +34,8 @@ import type {
   KvPut,
   KvRaiseRevision,
   KvResult,
-} from "../../core/wire/messages/kv_messages.ts";
-import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { fromByteString, toByteString } from "../../base/text/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import { prefixRange } from "../../client/key_value/key_range.ts";
 import {

@@ -6,13 +6,8 @@
  */
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
-import type {
-  KvInvalid,
-  KvKeys,
-  KvLifetime,
-  KvResult,
-} from "../../core/wire/messages/kv_messages.ts";
-import { toByteString } from "../../core/state_machine/byte_string.ts";
+import type { KvInvalid, KvKeys, KvLifetime, KvResult } from "../../wire/key_value/kv_messages.ts";
+import { toByteString } from "../../base/text/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import { coversAllKeys } from "../../client/key_value/key_range.ts";
 import { createAttachment, type KeyAttachment, type KeyValueLeases } from "./key_value_leases.ts";

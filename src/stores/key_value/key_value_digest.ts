@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { KvAccessRule, KvCommand, KvPut } from "../../core/wire/messages/kv_messages.ts";
+import type { KvAccessRule, KvCommand, KvPut } from "../../wire/key_value/kv_messages.ts";
 import { type DigestKind, hashValueTail } from "../../core/state_machine/command_digest.ts";
 import {
   finishHash,

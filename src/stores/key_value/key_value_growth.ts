@@ -8,11 +8,11 @@
  * @module
  */
 import { unreachable } from "../../base/assert.ts";
-import { toByteString } from "../../core/state_machine/byte_string.ts";
+import { toByteString } from "../../base/text/byte_string.ts";
 import type { CommandGrowth } from "../../core/state_machine/store.ts";
-import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
-import type { KvLifetime } from "../../core/wire/messages/kv_messages.ts";
-import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { tryDecode } from "../../wire/key_value/kv_codec.ts";
+import type { KvLifetime } from "../../wire/key_value/kv_messages.ts";
+import { decodeKvCommand } from "../../wire/key_value/kv_request_decoder.ts";
 import { type Addition, traitsOf } from "./command_traits.ts";
 import { HEAP, type MemoryDemand, type MemoryPool } from "./entry_pages.ts";
 import type { KeyValueData } from "./key_value_data.ts";

@@ -23,10 +23,10 @@
  *
  * @module
  */
-import { isOrAre } from "../../base/counted.ts";
+import { isOrAre } from "../../base/text/counted.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
-import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../base/text/byte_string.ts";
 import {
   badSnapshotError,
   type SnapshotFormat,

@@ -26,10 +26,10 @@ import type {
   KvRange,
   KvResult,
   KvTransaction,
-} from "../../core/wire/messages/kv_messages.ts";
-import { PLAIN_RANGE } from "../../core/wire/messages/kv_messages.ts";
-import { formatEtcdId } from "../../core/wire/messages/etcd_id.ts";
-import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { PLAIN_RANGE } from "../../wire/key_value/kv_messages.ts";
+import { formatEtcdId } from "../../wire/key_value/etcd_id.ts";
+import { fromByteString, toByteString } from "../../base/text/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import { rangeOfList } from "../../client/key_value/key_range.ts";
 import { invalidResult, keyFault, type KeyValueData, prefixFault } from "./key_value_data.ts";

@@ -9,15 +9,15 @@
  * @module
  */
 import { unreachable } from "../../base/assert.ts";
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import { RefusedError } from "../../base/errors.ts";
-import { describeQuotaUsage, quotaFix } from "../../core/state_machine/state_machine_advice.ts";
-import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { describeQuotaUsage, quotaFix } from "../../base/advice/state_machine_advice.ts";
+import { decodeKvCommand } from "../../wire/key_value/kv_request_decoder.ts";
 import { type Addition, traitsOf } from "./command_traits.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import type { Fullness } from "./key_value_settings.ts";
 import { NO_ENTRY } from "./key_value_table.ts";
-import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
+import { tryDecode } from "../../wire/key_value/kv_codec.ts";
 
 const NORMAL = 0;
 const NEARLY_FULL = 1;

@@ -12,8 +12,8 @@ import type {
   KvOrder,
   KvRange,
   KvRangeResult,
-} from "../../core/wire/messages/kv_messages.ts";
-import { comesBefore } from "../../core/state_machine/byte_string.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { comesBefore } from "../../base/text/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import {
   type EntryId,

@@ -13,8 +13,8 @@
 import { unreachable } from "../../base/assert.ts";
 import { LEASE_KEYS_CHECKED_MAX, LIST_ITEMS_MAX } from "../../base/limits.ts";
 import type { Index } from "../../base/types.ts";
-import { Command_Which } from "../../core/wire/format/generated/tags.ts";
-import type { Caller } from "../../core/wire/messages/hello.ts";
+import { Command_Which } from "../../wire/format/generated/tags.ts";
+import type { Caller } from "../../wire/messages/hello.ts";
 import {
   decodeKvResult,
   decodeKvWatch,
@@ -24,16 +24,16 @@ import {
   readPlainPut,
   tagOfKvCommand,
   tryDecode,
-} from "../../core/wire/messages/kv_codec.ts";
+} from "../../wire/key_value/kv_codec.ts";
 import type {
   KvAccessResult,
   KvAccessRule,
   KvKeys,
   KvOperationResult,
   KvQuery,
-} from "../../core/wire/messages/kv_messages.ts";
-import { decodeKvCommand, decodeKvQuery } from "../../core/wire/messages/kv_request_decoder.ts";
-import { comesBefore, fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../wire/key_value/kv_request_decoder.ts";
+import { comesBefore, fromByteString, toByteString } from "../../base/text/byte_string.ts";
 import type {
   AdministrativeCommand,
   MachineAccess,

@@ -28,8 +28,8 @@ import type {
   KvAccessRule,
   KvResult,
   KvSetAccess,
-} from "../../core/wire/messages/kv_messages.ts";
-import { joinEtcdId, splitEtcdId } from "../../core/wire/messages/etcd_id.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { joinEtcdId, splitEtcdId } from "../../wire/key_value/etcd_id.ts";
 import type { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { HASH_SEED, hashInteger } from "../../core/state_machine/content_hash.ts";
 import {

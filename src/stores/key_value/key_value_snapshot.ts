@@ -17,13 +17,13 @@
  *
  * @module
  */
-import { CUSTOM_MACHINE_FIX } from "../../core/state_machine/state_machine_advice.ts";
-import { counted } from "../../base/counted.ts";
+import { CUSTOM_MACHINE_FIX } from "../../base/advice/state_machine_advice.ts";
+import { counted } from "../../base/text/counted.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { type Index, INTEGER_MAX, type LogTimeMs } from "../../base/types.ts";
-import type { PlainPut } from "../../core/wire/messages/kv_codec.ts";
+import type { PlainPut } from "../../wire/key_value/kv_codec.ts";
 import { ByteSource } from "../../core/state_machine/byte_source.ts";
-import { toByteString } from "../../core/state_machine/byte_string.ts";
+import { toByteString } from "../../base/text/byte_string.ts";
 import {
   badSnapshotError,
   readSnapshotFrames,

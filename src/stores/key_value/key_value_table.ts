@@ -13,8 +13,8 @@ import { assert } from "../../base/assert.ts";
 import { HISTORY_CHANGES_DEFAULT } from "../../base/limits.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import type { Index } from "../../base/types.ts";
-import type { PlainPut } from "../../core/wire/messages/kv_codec.ts";
-import type { KvKeys } from "../../core/wire/messages/kv_messages.ts";
+import type { PlainPut } from "../../wire/key_value/kv_codec.ts";
+import type { KvKeys } from "../../wire/key_value/kv_messages.ts";
 import {
   finishHash,
   HASH_SEED,

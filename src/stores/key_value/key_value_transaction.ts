@@ -30,8 +30,8 @@ import type {
   KvResult,
   KvTransaction,
   KvTransactionResult,
-} from "../../core/wire/messages/kv_messages.ts";
-import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { hasWrites } from "../../wire/key_value/kv_transaction_codec.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
 import { isOneKey, rangesOverlap, singleKeyRange } from "../../client/key_value/key_range.ts";
 import {

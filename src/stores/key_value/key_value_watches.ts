@@ -32,9 +32,9 @@ import {
 } from "../../base/limits.ts";
 import type { Bytes, Index } from "../../base/types.ts";
 import { SMALL_MESSAGE_BYTES } from "../../base/runtime/memory_budgets.ts";
-import { decodeKvWatch, encodeKvResult } from "../../core/wire/messages/kv_codec.ts";
-import type { KvChange, KvItem, KvWatch } from "../../core/wire/messages/kv_messages.ts";
-import { comesBefore, toByteString } from "../../core/state_machine/byte_string.ts";
+import { decodeKvWatch, encodeKvResult } from "../../wire/key_value/kv_codec.ts";
+import type { KvChange, KvItem, KvWatch } from "../../wire/key_value/kv_messages.ts";
+import { comesBefore, toByteString } from "../../base/text/byte_string.ts";
 import type {
   MachineWatches,
   WatchHandle,

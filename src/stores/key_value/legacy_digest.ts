@@ -17,8 +17,8 @@ import type {
   KvLifetime,
   KvOperation,
   KvTransaction,
-} from "../../core/wire/messages/kv_messages.ts";
-import { splitEtcdId } from "../../core/wire/messages/etcd_id.ts";
+} from "../../wire/key_value/kv_messages.ts";
+import { splitEtcdId } from "../../wire/key_value/etcd_id.ts";
 import {
   HASH_SEED,
   hashBytes,

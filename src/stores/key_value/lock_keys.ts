@@ -5,8 +5,8 @@
  * @module
  */
 import { endOfRange } from "../../client/key_value/key_range.ts";
-import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
-import type { KvKeys } from "../../core/wire/messages/kv_messages.ts";
+import { fromByteString, toByteString } from "../../base/text/byte_string.ts";
+import type { KvKeys } from "../../wire/key_value/kv_messages.ts";
 import { bigEndianWord, type EntryId, type EntryPages } from "./entry_pages.ts";
 import { createOrderedMap, type KeyAttachment } from "./key_value_leases.ts";
 

@@ -9,9 +9,9 @@
  */
 import type { Index } from "../../base/types.ts";
 import { isOneKey, isUnbounded } from "../../client/key_value/key_range.ts";
-import { comesBefore, toByteString } from "../../core/state_machine/byte_string.ts";
+import { comesBefore, toByteString } from "../../base/text/byte_string.ts";
 import type { LongWork } from "../../core/state_machine/long_work.ts";
-import type { KvKeys } from "../../core/wire/messages/kv_messages.ts";
+import type { KvKeys } from "../../wire/key_value/kv_messages.ts";
 import type { KeyValueTable } from "./key_value_table.ts";
 
 const LISTINGS_MAX = 32;

@@ -5,9 +5,9 @@
  * @module
  */
 import { TRANSACTION_RESULT_BYTES_MAX } from "../../base/limits.ts";
-import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
-import type { KvOperation } from "../../core/wire/messages/kv_messages.ts";
-import { decodeKvCommand, isKvTransaction } from "../../core/wire/messages/kv_request_decoder.ts";
+import { tryDecode } from "../../wire/key_value/kv_codec.ts";
+import type { KvOperation } from "../../wire/key_value/kv_messages.ts";
+import { decodeKvCommand, isKvTransaction } from "../../wire/key_value/kv_request_decoder.ts";
 import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 
 /** Counts only the first key of a range, because a search for the others could take long. */

@@ -9,8 +9,8 @@
  * @module
  */
 import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../base/limits.ts";
-import type { KvKeys, KvOperation, KvTransaction } from "../../core/wire/messages/kv_messages.ts";
-import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+import type { KvKeys, KvOperation, KvTransaction } from "../../wire/key_value/kv_messages.ts";
+import { fromByteString, toByteString } from "../../base/text/byte_string.ts";
 import { HASH_SEED, hashKey } from "../../core/state_machine/content_hash.ts";
 import { isOneKey } from "../../client/key_value/key_range.ts";
 import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";

@@ -8,8 +8,8 @@
  */
 import { OverloadedError } from "../../base/errors.ts";
 import { RANGES_WATCHED_MAX } from "../../base/limits.ts";
-import type { KvKeys } from "../../core/wire/messages/kv_messages.ts";
-import { toByteString } from "../../core/state_machine/byte_string.ts";
+import type { KvKeys } from "../../wire/key_value/kv_messages.ts";
+import { toByteString } from "../../base/text/byte_string.ts";
 import { isOneKey, isUnbounded, prefixRange } from "../../client/key_value/key_range.ts";
 
 type ByText<Value> = Map<string, Value[]>;

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { formatSize } from "../../core/config/units.ts";
+import { formatSize } from "../../base/text/units.ts";
 import {
   type FollowerHost,
   type LeaderHost,
   type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
-import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
+import type { NodeStatus } from "../../wire/messages/node_status.ts";
 import type { Note } from "../../base/note_codes.ts";
 import { FollowerReads } from "./follower/follower_reads.ts";
 import { advisedSizeOf, capacityOf, changePagesMax } from "./leader/database_capacity.ts";

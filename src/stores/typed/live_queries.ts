@@ -12,7 +12,7 @@ import { RaftError } from "../../base/errors.ts";
 import { LIMITED_QUERIES_MAX, LIVE_RESULT_BYTES_MAX, MACHINE_SLICE_MS } from "../../base/limits.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import { MACHINE_VERSION_MIN } from "../../base/types.ts";
-import { LiveFanOut, SharedQuery } from "../../core/state_machine/live_fan_out.ts";
+import { LiveFanOut, SharedQuery } from "../live_fan_out.ts";
 import type {
   MachineWatches,
   WatchHandle,
@@ -20,7 +20,7 @@ import type {
   WatchReader,
 } from "../../core/state_machine/machine_watches.ts";
 import type { QueryContext, VersionContext } from "../../core/state_machine/state_machine.ts";
-import { decodeLiveMessage } from "../../core/wire/messages/live_query_messages.ts";
+import { decodeLiveMessage } from "../../wire/messages/live_query_messages.ts";
 import type { PartListener } from "./state/draft.ts";
 import { decodeUtf8OrEmpty } from "./messages.ts";
 import { readsWithin, ReadTracker } from "./state/read_tracker.ts";

@@ -10,8 +10,8 @@
  *
  * @module
  */
-import { guardCryptoModule } from "../../base/runtime/crypto_guard.ts";
-import { redirectRandomFunctions, redirectUuidAndBytes } from "../../base/runtime/crypto_module.ts";
+import { guardCryptoModule } from "../../base/crypto/crypto_guard.ts";
+import { redirectRandomFunctions, redirectUuidAndBytes } from "../../base/crypto/crypto_module.ts";
 import { type Format, HANDLER_BUILTINS_FORMAT } from "../../base/types.ts";
 import { redirectDateTimeFormat } from "./logged_intl.ts";
 import { replaceTemporalNow, restoreTemporalNow } from "./logged_temporal.ts";

@@ -13,7 +13,7 @@
  * @module
  */
 import { InternalError, InvalidRequestError, RaftError } from "../../base/errors.ts";
-import { findRoundedInteger } from "../../base/json_source.ts";
+import { findRoundedInteger } from "../../base/text/json_source.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion } from "../../base/types.ts";
 import { annotate, splitAnnotation } from "./annotations.ts";
 import {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { sha256Of } from "../../base/runtime/sha256.ts";
+import { sha256Of } from "../../base/crypto/sha256.ts";
 
 /** The limit of `crypto.getRandomValues` in the Web Crypto standard. */
 const FILL_BYTES_MAX = 65_536;

@@ -17,9 +17,9 @@
  */
 import { orElse } from "../../base/or_else.ts";
 import { NO_INCIDENT_FIX } from "./incident_advice.ts";
-import type { BoxRecord, CoreOutputRecord } from "../../core/black_box/box_record.ts";
-import type { StoredRecord } from "../../core/black_box/packing.ts";
-import { ROW_FIELDS } from "../../core/black_box/rows.ts";
+import type { BoxRecord, CoreOutputRecord } from "../../server/black_box/box_record.ts";
+import type { StoredRecord } from "../../server/black_box/packing.ts";
+import { ROW_FIELDS } from "../../server/black_box/rows.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";

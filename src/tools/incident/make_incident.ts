@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { BoxRecord } from "../../core/black_box/box_record.ts";
-import type { StoredRecord, StoredTurn } from "../../core/black_box/packing.ts";
-import { findSections } from "../../core/black_box/pages.ts";
-import { ROW_FIELDS } from "../../core/black_box/rows.ts";
+import type { BoxRecord } from "../../server/black_box/box_record.ts";
+import type { StoredRecord, StoredTurn } from "../../server/black_box/packing.ts";
+import { findSections } from "../../server/black_box/pages.ts";
+import { ROW_FIELDS } from "../../server/black_box/rows.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
 import { BadDataError, InvalidRequestError } from "../../base/errors.ts";
 import type { Address, NodeId } from "../../base/types.ts";

@@ -10,7 +10,7 @@
  * @module
  */
 import { splitAddress } from "../../base/address.ts";
-import type { BoxRecord } from "../../core/black_box/box_record.ts";
+import type { BoxRecord } from "../../server/black_box/box_record.ts";
 import { ANY_INSTANCE } from "../../base/types.ts";
 
 /** These fields hold fixed identifiers from raft's source code, so they are safe to keep. */

@@ -10,9 +10,9 @@
  * @module
  */
 import { errorMessage } from "../../base/errors.ts";
-import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
-import { jsonOf, RecordBuffer } from "../../core/black_box/record_buffer.ts";
-import { type IntegerRow, rowToRecord } from "../../core/black_box/rows.ts";
+import type { BeginRecord, BoxRecord } from "../../server/black_box/box_record.ts";
+import { jsonOf, RecordBuffer } from "../../server/black_box/record_buffer.ts";
+import { type IntegerRow, rowToRecord } from "../../server/black_box/rows.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";

@@ -9,10 +9,10 @@
  *
  * @module
  */
-import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
-import { type StoredRecord, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
-import { findSections, sectionRecordBytes } from "../../core/black_box/pages.ts";
-import { rowToRecord } from "../../core/black_box/rows.ts";
+import type { BeginRecord, BoxRecord } from "../../server/black_box/box_record.ts";
+import { type StoredRecord, type StoredTurn, unpack } from "../../server/black_box/packing.ts";
+import { findSections, sectionRecordBytes } from "../../server/black_box/pages.ts";
+import { rowToRecord } from "../../server/black_box/rows.ts";
 import type { Message } from "../../core/consensus/messages.ts";
 import type { NodeId } from "../../base/types.ts";
 

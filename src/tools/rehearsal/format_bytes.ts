@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toText } from "../../base/runtime/escaped_text.ts";
+import { toText } from "../../base/text/escaped_text.ts";
 import type { StepResult } from "./machine_run.ts";
 import { asSpooledBytes, commonPrefixLength, type SpooledBytes } from "./spool.ts";
 

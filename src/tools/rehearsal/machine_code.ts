@@ -10,7 +10,7 @@
 import { checkMethods } from "../../base/checks.ts";
 import { REHEARSAL_MEMORY_BYTES_MAX } from "../../base/limits.ts";
 import { orElse } from "../../base/or_else.ts";
-import { collectGarbage } from "../../base/runtime/shared/process/collect_garbage.ts";
+import { collectGarbage } from "../../adapters/process/collect_garbage.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { hasLifecycle } from "../../core/state_machine/machine_lifecycle.ts";
 import {
@@ -20,7 +20,7 @@ import {
 } from "../../core/state_machine/machine_snapshot.ts";
 import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import type { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
+import type { TemporaryMachines } from "../temporary_machines.ts";
 import {
   type Format,
   FORMAT_MIN,

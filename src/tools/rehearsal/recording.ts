@@ -19,7 +19,7 @@ import {
   machineVersionOf,
   type Stamp,
 } from "../../base/types.ts";
-import { decodeConfiguration, decodeUpgradeStamp } from "../../core/wire/messages/storage_codec.ts";
+import { decodeConfiguration, decodeUpgradeStamp } from "../../wire/messages/storage_codec.ts";
 import { BytePages } from "./byte_pages.ts";
 import type { SpooledBytes } from "./spool.ts";
 

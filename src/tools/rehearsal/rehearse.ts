@@ -19,12 +19,12 @@ import {
   REHEARSAL_ENTRIES_MAX,
   REHEARSAL_LOG_BYTES_MAX,
 } from "../../base/limits.ts";
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
-import { processCpuMs } from "../../base/runtime/shared/process/process_usage.ts";
-import { systemTemporaryFiles } from "../../base/runtime/shared/files/system_temporary_files.ts";
+import { processCpuMs } from "../../adapters/process/process_usage.ts";
+import { systemTemporaryFiles } from "../../adapters/files/system_temporary_files.ts";
 import type { MachineVersion } from "../../base/types.ts";
-import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
+import { TemporaryMachines } from "../temporary_machines.ts";
 import { recordCluster, type RehearsedCluster } from "./cluster_recording.ts";
 import { MachineCode, type MachineMaker } from "./machine_code.ts";
 import type { Recording } from "./recording.ts";

@@ -10,7 +10,7 @@
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { StorageError } from "../../base/errors.ts";
 import { REHEARSAL_MEMORY_BYTES_MAX } from "../../base/limits.ts";
-import { crc32 } from "../../base/runtime/checksum.ts";
+import { crc32 } from "../../base/crypto/checksum.ts";
 import type { TemporaryFile, TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 
 const BLOCK_BYTES = 256 * 1024;

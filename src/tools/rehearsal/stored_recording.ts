@@ -18,9 +18,9 @@ import {
 import {
   findSnapshots,
   readDirectoryIdentity,
-} from "../../core/storage/inspection/directory_contents.ts";
-import { LogView } from "../../core/storage/inspection/log_view.ts";
-import { readEntries } from "../../core/storage/inspection/log_walk.ts";
+} from "../../server/inspection/directory_contents.ts";
+import { LogView } from "../../server/inspection/log_view.ts";
+import { readEntries } from "../../server/inspection/log_walk.ts";
 import { earliestReplayStart } from "../../core/storage/snapshots/older_snapshots.ts";
 import {
   readBackup,

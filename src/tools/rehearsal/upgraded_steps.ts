@@ -20,7 +20,7 @@ import {
   COMMAND_ID_BYTES,
   encodeCommandPayload,
 } from "../../core/state_machine/exactly_once/command_gate.ts";
-import { isSessionControl } from "../../core/state_machine/exactly_once/command_id.ts";
+import { isSessionControl } from "../../wire/messages/command_id.ts";
 import type { MachineStamping, StampContext } from "../../core/state_machine/machine_stamping.ts";
 import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
 import { FakeGlobals } from "./fake_globals.ts";

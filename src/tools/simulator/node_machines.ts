@@ -4,13 +4,13 @@
  * node starts again, or when the run ends. A node opens a persistent state machine itself, on its
  * simulated disk.
  */
-import { detectRuntime } from "../../base/runtime/detect.ts";
+import { detectRuntime } from "../../adapters/detect.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { NodeId } from "../../base/types.ts";
 import { hasLifecycle, UnfinishedCalls } from "../../core/state_machine/machine_lifecycle.ts";
 import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
+import { TemporaryMachines } from "../temporary_machines.ts";
 
 export class NodeMachines {
   readonly #temporaryMachines: TemporaryMachines;

@@ -8,11 +8,11 @@ import {
   detectMicrotaskDrain,
   detectRuntime,
   detectTemporaryFiles,
-} from "../../base/runtime/detect.ts";
+} from "../../adapters/detect.ts";
 import type { EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
+import { TemporaryMachines } from "../temporary_machines.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import { checkMachineTest } from "./machine_checks.ts";
 import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";

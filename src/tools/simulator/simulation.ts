@@ -4,7 +4,7 @@
  * Raft paper, the durability of acknowledged writes, and linearizability.
  */
 import { checkEnum, checkNumber } from "../../base/checks.ts";
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import { errorMessage, InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { preloadApiPort, preloadEtcdPort } from "../../server/library/gateways.ts";

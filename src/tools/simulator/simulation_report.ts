@@ -5,7 +5,7 @@
  */
 import { errorMessage } from "../../base/errors.ts";
 import type { Tracer } from "../../core/consensus/tracing.ts";
-import { counted } from "../../base/counted.ts";
+import { counted } from "../../base/text/counted.ts";
 import type { MicrotaskDrain } from "../../base/runtime/runtime.ts";
 import type { SimulationSubject, SubjectContext } from "./clients/workload.ts";
 import type { TimelineEntry } from "./cluster/timeline.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { formatDuration } from "../../core/config/units.ts";
-import { plural } from "../../base/counted.ts";
+import { formatDuration } from "../../base/text/units.ts";
+import { plural } from "../../base/text/counted.ts";
 import { simulate } from "./simulation.ts";
 import {
   countKinds,

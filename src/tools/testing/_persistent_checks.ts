@@ -1,6 +1,6 @@
 /** The contract tests for a state machine that keeps its files across restarts. */
 import assert from "node:assert/strict";
-import { detectRuntime, detectTemporaryFiles } from "../../base/runtime/detect.ts";
+import { detectRuntime, detectTemporaryFiles } from "../../adapters/detect.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { PersistentStateMachine } from "../../core/state_machine/persistent_state_machine.ts";
 import { declaredVersions } from "../../core/state_machine/versioned_state_machine.ts";

@@ -11,7 +11,7 @@ import {
   UnreachableError,
 } from "../../../src/base/errors.ts";
 import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../../src/base/limits.ts";
-import type { ReadSnapshotRequest } from "../../../src/core/wire/messages/client_messages.ts";
+import type { ReadSnapshotRequest } from "../../../src/wire/messages/client_messages.ts";
 import { addressOf, CLUSTER_ID, type Exchange, ScriptedCluster } from "../scripted_node.ts";
 
 const CHUNKS = 7;

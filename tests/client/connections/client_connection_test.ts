@@ -7,8 +7,8 @@ import {
   type SendFailure,
 } from "../../../src/client/connections/client_connection.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
-import type { ClientResponse } from "../../../src/core/wire/messages/client_messages.ts";
-import type { HelloReply } from "../../../src/core/wire/messages/hello.ts";
+import type { ClientResponse } from "../../../src/wire/messages/client_messages.ts";
+import type { HelloReply } from "../../../src/wire/messages/hello.ts";
 import { withConnect } from "../../kit/altered_runtime.ts";
 import {
   addressOf,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HostCheck } from "../../../src/client/connections/host_check.ts";
-import type { Credentials } from "../../../src/core/transport/credentials.ts";
-import { securedNetwork } from "../../../src/core/transport/secured_network.ts";
+import type { Credentials } from "../../../src/wire/security/credentials.ts";
+import { securedNetwork } from "../../../src/wire/security/secured_network.ts";
 import { addressOf, ScriptedCluster } from "../scripted_node.ts";
 
 describe("HostCheck", () => {

@@ -3,9 +3,9 @@ import type { MemberStatus } from "../../../src/client/administration/probe_memb
 import { clusterStateOf } from "../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../src/client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
-import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../src/wire/messages/client_messages.ts";
 import type { NoteCode } from "../../../src/base/note_codes.ts";
-import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
+import { downNode, memberOf, statusOf } from "../../cli/fake_status.ts";
 
 /** The differences from a healthy cluster of three voters whose leader is node 1. */
 export interface StateOptions {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { it } from "node:test";
 import { finding } from "../../../src/client/health/finding.ts";
-import { DERIVED_CODES } from "../../../src/core/wire/messages/health_verdict.ts";
+import { DERIVED_CODES } from "../../../src/wire/messages/health_verdict.ts";
 import { NOTE_CODES } from "../../../src/base/note_codes.ts";
 
 it("docs/reference/health.md lists every reason code with its severity", () => {

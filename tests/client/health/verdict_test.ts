@@ -1,4 +1,4 @@
-/** See tests/tools/cli/cluster/health_surfaces_test.ts for how the verdict is rendered. */
+/** See tests/cli/cluster/health_surfaces_test.ts for how the verdict is rendered. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
@@ -8,10 +8,10 @@ import {
   UNDECIDED_STATE_FIX,
 } from "../../../src/core/driver/driver_advice.ts";
 import { libraryText } from "../../../src/base/advice.ts";
-import { stuckAdvice } from "../../../src/core/state_machine/state_machine_advice.ts";
+import { stuckAdvice } from "../../../src/base/advice/state_machine_advice.ts";
 import { blockedRemovalMessage } from "../../../src/server/node/cluster/hold_advice.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
-import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
+import { downNode, memberOf, statusOf } from "../../cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
 
 /** The status, whether writes work, the tolerated failures, and the codes, in one line. */

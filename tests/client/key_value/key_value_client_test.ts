@@ -14,7 +14,7 @@ import {
 } from "../../../src/base/errors.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
-import { encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvResult } from "../../../src/wire/key_value/kv_codec.ts";
 import { ScriptedCluster } from "../scripted_node.ts";
 
 const decoder = new TextDecoder();

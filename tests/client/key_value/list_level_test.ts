@@ -4,7 +4,7 @@ import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { toBytes } from "../../../src/base/checks.ts";
 import type { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { type LevelOptions, listLevel } from "../../../src/client/key_value/list_level.ts";
-import { fromByteString, toByteString } from "../../../src/core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../src/base/text/byte_string.ts";
 
 /** A sorted list of keys, as byte strings, that counts the keys that it returns. */
 class CountingStore implements Pick<KeyValueClient, "list"> {

@@ -5,7 +5,7 @@ import { KEY_BYTES_MAX, LIST_READ_AHEAD_BYTES_MAX } from "../../../src/base/limi
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { type ListingSource, listPages, readAhead } from "../../../src/client/key_value/listing.ts";
 import { drainMicrotasks } from "../../kit/microtask_drain.ts";
-import { StoreProposer } from "../../tools/cli/store_proposer.ts";
+import { StoreProposer } from "../../cli/store_proposer.ts";
 
 const KEYS = ["k/a", "k/b", "k/c", "k/d", "k/e"];
 const decoder = new TextDecoder();

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encodeTransaction, type Transaction } from "../../../src/client/key_value/transaction.ts";
 import { parseTransaction } from "../../../src/server/gateways/api/json_forms.ts";
-import { FakeCluster } from "../../tools/cli/fake_cluster.ts";
-import { FakeHost } from "../../tools/cli/fake_host.ts";
-import { runLine } from "../../tools/cli/run_line.ts";
+import { FakeCluster } from "../../cli/fake_cluster.ts";
+import { FakeHost } from "../../cli/fake_host.ts";
+import { runLine } from "../../cli/run_line.ts";
 
 const encoder = new TextEncoder();
 

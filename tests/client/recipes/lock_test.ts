@@ -10,7 +10,7 @@ import {
   tryLock,
 } from "../../../src/client/recipes/lock.ts";
 import { AbortedError, NoQuorumError } from "../../../src/base/errors.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 

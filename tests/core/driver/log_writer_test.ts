@@ -6,7 +6,7 @@ import { LogTime } from "../../../src/core/driver/log_time.ts";
 import { LogWriter } from "../../../src/core/driver/log_writer.ts";
 import { Proposals } from "../../../src/core/driver/requests/proposals.ts";
 import { TailCache } from "../../../src/core/driver/tail_cache.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import { DriverClock, FakeDriver } from "./driver_world.ts";
 
 const STALL_MS = 2_000;

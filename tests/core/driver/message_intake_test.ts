@@ -16,8 +16,8 @@ import {
   readBatch,
 } from "../../../src/tools/testing/log_batches.ts";
 import { EntryKind } from "../../../src/base/types.ts";
-import type { AppendEntriesFrame } from "../../../src/core/wire/messages/peer_hot_codec.ts";
-import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
+import type { AppendEntriesFrame } from "../../../src/core/transport/peer_hot_codec.ts";
+import { encodeConfiguration } from "../../../src/wire/messages/storage_codec.ts";
 import { configurationWith } from "../../kit/configurations.ts";
 import { thrownBy } from "../../kit/thrown_by.ts";
 

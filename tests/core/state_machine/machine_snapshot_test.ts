@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../src/base/errors.ts";
-import { crc32 } from "../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../src/base/crypto/checksum.ts";
 import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../src/wire/messages/command_id.ts";
 import { joinChunks } from "../../../src/core/state_machine/machine_snapshot.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import {
@@ -15,8 +15,8 @@ import {
   SnapshotFrameWriter,
 } from "../../../src/core/state_machine/snapshot_frames.ts";
 import type { ApplyContext, StateMachine } from "../../../src/core/state_machine/state_machine.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KvCommand } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
+import type { KvCommand } from "../../../src/wire/key_value/kv_messages.ts";
 import { allChunks } from "./async_chunks.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);

@@ -8,9 +8,9 @@ import { describe, it } from "node:test";
 import { printCounts } from "../../kit/counted.ts";
 import { exploreCrashes } from "../../kit/crash_points.ts";
 import { logOperations } from "./log/log_crash_operations.ts";
-import { newcomerOperations } from "./repair/bootstrap_crash_operations.ts";
-import { rejoining } from "./repair/rejoin_crash_operation.ts";
-import { repairing } from "./repair/repair_crash_operation.ts";
+import { newcomerOperations } from "../../server/repair/bootstrap_crash_operations.ts";
+import { rejoining } from "../../server/repair/rejoin_crash_operation.ts";
+import { repairing } from "../../server/repair/repair_crash_operation.ts";
 import { storeOperations } from "./store_crash_operations.ts";
 import { sliceOf } from "../../kit/slice.ts";
 

@@ -1,6 +1,6 @@
 /** Describes data directories written by released versions, to compare with expected content. */
 import assert from "node:assert/strict";
-import { crc32 } from "../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../src/base/crypto/checksum.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
@@ -9,7 +9,7 @@ import type { Log } from "../../../src/core/storage/log/log.ts";
 import { recordEnd, recordHeader, recordPayload } from "../../../src/core/storage/log/record.ts";
 import { readRange } from "../../../src/tools/testing/log_contract.ts";
 import { EntryKind } from "../../../src/base/types.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 
 /** Relative to the repository root. Contains one folder per format: `v1`, `v2`, ... */
 export const FIXTURES = "tests/testdata/formats";

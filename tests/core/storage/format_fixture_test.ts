@@ -5,8 +5,8 @@ import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { BadDataError } from "../../../src/base/errors.ts";
-import { crc32 } from "../../../src/base/runtime/checksum.ts";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { crc32 } from "../../../src/base/crypto/checksum.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
 import { readBootstrap } from "../../../src/core/storage/directory/bootstrap_file.ts";
@@ -19,7 +19,7 @@ import { FORMAT_MAX, SPARE_FORMAT, WITNESS_FORMAT } from "../../../src/base/type
 import {
   decodeConfiguration,
   encodeConfiguration,
-} from "../../../src/core/wire/messages/storage_codec.ts";
+} from "../../../src/wire/messages/storage_codec.ts";
 import {
   describeDirectory,
   describeWitness,

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
 import { type File, FileError, type Runtime } from "../../../src/base/runtime/runtime.ts";
 import { fileWith, wrapFiles } from "../../kit/altered_runtime.ts";
 

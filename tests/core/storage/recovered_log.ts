@@ -4,7 +4,7 @@ import { encodeEntry } from "../../../src/core/storage/log/record.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { batchTimestampMs, createBatch } from "../../../src/tools/testing/log_batches.ts";
 import { type Configuration, EntryKind, type Index, type Term } from "../../../src/base/types.ts";
-import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
+import { encodeConfiguration } from "../../../src/wire/messages/storage_codec.ts";
 import { MemoryFiles } from "./memory_files.ts";
 import { configuration, metaOf } from "./snapshots/snapshot_world.ts";
 

@@ -1,4 +1,4 @@
-import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../src/wire/messages/storage_codec.ts";
 
 /** The identity of node 1, an initial member of a newly bootstrapped cluster. */
 export const SAMPLE_IDENTITY: Identity = {

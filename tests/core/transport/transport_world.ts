@@ -4,14 +4,14 @@ import {
   type SimulatedRuntime,
   SimulatedWorld,
 } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { FrameDecoder } from "../../../src/core/wire/format/frame.ts";
-import type { Handshake, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
+import { FrameDecoder } from "../../../src/wire/format/frame.ts";
+import type { Handshake, Hello, HelloReply } from "../../../src/wire/messages/hello.ts";
 import {
   decodePeerFrame,
   encodePeerMessage,
   type PeerFrame,
-} from "../../../src/core/wire/messages/peer_codec.ts";
-import type { Keepalive } from "../../../src/core/wire/messages/peer_hot_codec.ts";
+} from "../../../src/core/transport/peer_codec.ts";
+import type { Keepalive } from "../../../src/core/transport/peer_hot_codec.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";

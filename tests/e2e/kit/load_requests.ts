@@ -8,9 +8,9 @@ import { Buffer } from "node:buffer";
 import type { ClientHttp2Session } from "node:http2";
 import { connect } from "node:net";
 import { KeyValueClient, type RaftClient } from "../../../mod.ts";
-import { PutRequest, RangeRequest } from "../../../src/core/wire/etcd/key_value_messages.ts";
-import { WatchRequest } from "../../../src/core/wire/etcd/watch_messages.ts";
-import { encodeMessage } from "../../../src/core/wire/protobuf/binary.ts";
+import { PutRequest, RangeRequest } from "../../../src/wire/etcd/key_value_messages.ts";
+import { WatchRequest } from "../../../src/wire/etcd/watch_messages.ts";
+import { encodeMessage } from "../../../src/wire/protobuf/binary.ts";
 import { sqlFetch } from "../../../src/server/sql/mod.ts";
 
 export type StoreName = "keys" | "typed" | "sql";

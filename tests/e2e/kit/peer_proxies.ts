@@ -5,8 +5,8 @@
  * @module
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { FrameDecoder } from "../../../src/core/wire/format/frame.ts";
-import { decodeHelloFrame } from "../../../src/core/wire/messages/hello_codec.ts";
+import { FrameDecoder } from "../../../src/wire/format/frame.ts";
+import { decodeHelloFrame } from "../../../src/wire/messages/hello_codec.ts";
 
 /** The first byte of a TLS connection. A plaintext frame starts with 0. */
 const TLS_HANDSHAKE = 0x16;

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { withAbsoluteNames } from "../../../src/server/autopilot/absolute_names.ts";
 import { createDiscovery } from "../../../src/server/autopilot/discovery.ts";
-import { parseAddressList } from "../../../src/core/config/address.ts";
-import { UsageError } from "../../../src/core/config/usage_error.ts";
+import { parseAddressList } from "../../../src/base/text/parse_address.ts";
+import { UsageError } from "../../../src/base/usage_error.ts";
 
 /** Returns the addresses that `--find source` discovers, and the host names that are looked up. */
 async function discover(source: string, file = ""): Promise<[readonly string[], string[]]> {

@@ -6,8 +6,8 @@ import {
   isFilePath,
   parseEntries,
 } from "../../../src/server/autopilot/discovery.ts";
-import { parseAddress } from "../../../src/core/config/address.ts";
-import { UsageError } from "../../../src/core/config/usage_error.ts";
+import { parseAddress } from "../../../src/base/text/parse_address.ts";
+import { UsageError } from "../../../src/base/usage_error.ts";
 import { MEMBERS_MAX } from "../../../src/base/limits.ts";
 
 /** A machine at 10.0.0.2, with DNS records and files that a test can change. */

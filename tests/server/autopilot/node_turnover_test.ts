@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { leaveOnStop } from "../../../src/server/library/leave.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { sliceOf } from "../../kit/slice.ts";

@@ -8,7 +8,7 @@ import {
 } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { createMarkerFile } from "../../../src/core/storage/directory/directory_steps.ts";
 import { readIdentity, writeIdentity } from "../../../src/core/storage/directory/identity_file.ts";
-import { rejoinDirectory } from "../../../src/core/storage/repair/rejoin_directory.ts";
+import { rejoinDirectory } from "../../../src/server/repair/rejoin_directory.ts";
 import { numbersOf } from "../../kit/slice.ts";
 import {
   commandWith,

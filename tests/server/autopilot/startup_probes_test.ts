@@ -5,8 +5,8 @@ import type { ProbeOutcome } from "../../../src/server/autopilot/admin_client.ts
 import type { AutopilotOptions } from "../../../src/server/autopilot/autopilot_options.ts";
 import { StartupProbes } from "../../../src/server/autopilot/startup_probes.ts";
 import { emptyBootstrapState } from "../../../src/server/startup/startup_facts.ts";
-import { helloOfClient } from "../../../src/core/transport/dial.ts";
-import { type Hello, refuseHello } from "../../../src/core/wire/messages/hello.ts";
+import { helloOfClient } from "../../../src/wire/connection/dial.ts";
+import { type Hello, refuseHello } from "../../../src/wire/messages/hello.ts";
 import { FleetWorld } from "./fleet_world.ts";
 
 /** Whether `own:7238` still probes a node that has dialed it for a minute. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { leaveOnStop } from "../../../src/server/library/leave.ts";
 import { removalMayUnblockUpgrade } from "../../../src/server/node/cluster/upgrade_holds.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import type {
   FleetCommand,
   FleetMachine,

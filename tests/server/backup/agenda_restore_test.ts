@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine } from "../../../mod.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
-import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
-import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { TYPED, typedMachine } from "../../cli/cluster/advice_world.ts";
+import { nodeAddress } from "../../cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const BACKUP = `--backup ${SHARE}`;

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeniedError } from "../../../src/base/errors.ts";
-import { indexAt, openAroundTime } from "../../../src/server/backup/archive_dates.ts";
+import { indexAt, openAroundTime } from "../../../src/server/backup/archive/archive_dates.ts";
 import { checkArchiveKeys } from "../../../src/server/library/check_supervised.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
-import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { nodeAddress } from "../../cli/node_lines.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { BackupWorld, IDS, PEERS, SHARE } from "./backup_world.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { configurationOf } from "../../../src/base/types.ts";
-import { type Logger, silentLogger } from "../../../src/core/observability/logger.ts";
+import { type Logger, silentLogger } from "../../../src/base/logger.ts";
 import { encodeChecksummed } from "../../../src/core/storage/checked_message.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
 import {
@@ -10,14 +10,17 @@ import {
   chunkPrefix,
   readChunk,
   writeChunk,
-} from "../../../src/server/backup/archive_chunk.ts";
-import { backupFileName } from "../../../src/server/backup/backup_names.ts";
-import type { DestinationIo } from "../../../src/server/backup/destination.ts";
-import { readHistories, ScanCache } from "../../../src/server/backup/destination_survey.ts";
-import { decodeRecord, encodeRecord } from "../../../src/server/backup/membership_record.ts";
-import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
-import { RestoreCheck } from "../../../src/server/backup/restore_check.ts";
-import { rejectionError } from "../../../src/server/backup/s3_errors.ts";
+} from "../../../src/server/backup/archive/archive_chunk.ts";
+import { backupFileName } from "../../../src/server/backup/destination/backup_names.ts";
+import type { DestinationIo } from "../../../src/server/backup/destination/destination.ts";
+import { readHistories, ScanCache } from "../../../src/server/backup/restore/destination_survey.ts";
+import {
+  decodeRecord,
+  encodeRecord,
+} from "../../../src/server/backup/destination/membership_record.ts";
+import { restoreBackup } from "../../../src/server/backup/restore/restore_backup.ts";
+import { RestoreCheck } from "../../../src/server/backup/schedule/restore_check.ts";
+import { rejectionError } from "../../../src/server/backup/s3/s3_errors.ts";
 import type { BackedUpNode } from "../../../src/server/node/options/node_wiring.ts";
 import { ARCHIVED_MS, ArchiveWorld, type Exported } from "./archive_world.ts";
 import { IDS, SHARE } from "./backup_world.ts";

@@ -1,10 +1,13 @@
 /** Runs CLI commands on virtual time. All machines mount the same disk at /backups. */
 import assert from "node:assert/strict";
-import { type Backup, backupsInListing } from "../../../src/server/backup/backup_names.ts";
+import {
+  type Backup,
+  backupsInListing,
+} from "../../../src/server/backup/destination/backup_names.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import type { RunningLine } from "../../tools/cli/line_world.ts";
-import { nodeAddress, NodeLines } from "../../tools/cli/node_lines.ts";
+import type { RunningLine } from "../../cli/line_world.ts";
+import { nodeAddress, NodeLines } from "../../cli/node_lines.ts";
 import { loadSupervisor } from "../../../src/server/library/optional_parts.ts";
 
 await loadSupervisor();

@@ -6,9 +6,9 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { writeSync } from "node:fs";
 import process from "node:process";
-import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
-import { lookUpBySystem } from "../../../src/base/runtime/shared/network/system_look_up.ts";
+import { s3Destination } from "../../../src/server/backup/s3/s3_destination.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
+import { lookUpBySystem } from "../../../src/adapters/tcp/system_look_up.ts";
 
 /** More than the number of file I/O threads in Node, or in Bun on one CPU. */
 const BUCKETS = 8;

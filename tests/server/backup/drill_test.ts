@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { isDrillId } from "../../../src/base/drill_id.ts";
-import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { nodeAddress } from "../../cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const BACKUP = `--heartbeat 500ms --election-timeout 2s --backup ${SHARE}`;

@@ -5,19 +5,19 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { KeyValueClient, Raft, restoreBackup, verifyBackups } from "../../../mod.ts";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import { verifyBackup } from "../../../src/core/storage/snapshots/snapshot_file.ts";
-import { generateIdentity } from "../../../src/server/backup/age_cipher.ts";
-import { readChunkKeyId } from "../../../src/server/backup/archive_chunk.ts";
-import { listChunks } from "../../../src/server/backup/archive_listing.ts";
+import { generateIdentity } from "../../../src/server/backup/encryption/age_cipher.ts";
+import { readChunkKeyId } from "../../../src/server/backup/archive/archive_chunk.ts";
+import { listChunks } from "../../../src/server/backup/archive/archive_listing.ts";
 import { openLocation } from "../../../src/server/backup/backup_location.ts";
-import { scanDestination } from "../../../src/server/backup/destination_survey.ts";
+import { scanDestination } from "../../../src/server/backup/restore/destination_survey.ts";
 import { eventually } from "../../e2e/kit/eventually.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
 import { needsTool } from "../../kit/tools.ts";
-import { FakeHost } from "../../tools/cli/fake_host.ts";
-import { runLine } from "../../tools/cli/run_line.ts";
+import { FakeHost } from "../../cli/fake_host.ts";
+import { runLine } from "../../cli/run_line.ts";
 
 const VALUE = "a stored value";
 const runtime = await detectRuntime();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { detectRuntime } from "../../../mod.ts";
-import type { BackupKeys } from "../../../src/server/backup/backup_keys.ts";
+import type { BackupKeys } from "../../../src/server/backup/encryption/backup_keys.ts";
 import { openLocation } from "../../../src/server/backup/backup_location.ts";
 
 const runtime = await detectRuntime();

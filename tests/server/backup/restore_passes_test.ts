@@ -5,15 +5,18 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../src/base/bytes.ts";
 import { BACKUP_READ_BYTES, INDEX_LEAP } from "../../../src/base/limits.ts";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
 import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { openStreamedSnapshot } from "../../../src/core/storage/snapshots/streamed_snapshot.ts";
-import { generateIdentity } from "../../../src/server/backup/age_cipher.ts";
+import { generateIdentity } from "../../../src/server/backup/encryption/age_cipher.ts";
 import { openLocation } from "../../../src/server/backup/backup_location.ts";
-import { restoreMarkerName } from "../../../src/server/backup/backup_names.ts";
-import type { DestinationIo } from "../../../src/server/backup/destination.ts";
-import { restoreManually } from "../../../src/server/backup/manual_restore.ts";
-import { readBackupContents, restoreFrom } from "../../../src/server/backup/restore_backup.ts";
+import { restoreMarkerName } from "../../../src/server/backup/destination/backup_names.ts";
+import type { DestinationIo } from "../../../src/server/backup/destination/destination.ts";
+import { restoreManually } from "../../../src/server/backup/restore/manual_restore.ts";
+import {
+  readBackupContents,
+  restoreFrom,
+} from "../../../src/server/backup/restore/restore_backup.ts";
 import { takeBackup } from "../../../src/server/backup/take_backup.ts";
 import { metaOf } from "../../core/storage/snapshots/snapshot_world.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";

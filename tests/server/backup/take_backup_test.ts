@@ -1,12 +1,12 @@
 /** Tests the check for foreign backups that runs after a backup is written. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { BackupKeeper } from "../../../src/server/backup/backup_keeper.ts";
-import type { Destination } from "../../../src/server/backup/destination.ts";
-import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
-import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
+import { BackupKeeper } from "../../../src/server/backup/schedule/backup_keeper.ts";
+import type { Destination } from "../../../src/server/backup/destination/destination.ts";
+import { FolderDestination } from "../../../src/server/backup/destination/folder_destination.ts";
+import { type LogFields, silentLogger } from "../../../src/base/logger.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
-import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { nodeAddress } from "../../cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const LISTED = `--peers 1=${nodeAddress(1)},2=${nodeAddress(2)} --heartbeat 1s ` +

@@ -11,8 +11,8 @@ import {
   makeRequestId,
   RequestIds,
   requestIssueTimeMs,
-} from "../../../src/core/state_machine/exactly_once/command_id.ts";
-import type { ErrorResponse } from "../../../src/core/wire/messages/client_messages.ts";
+} from "../../../src/wire/messages/command_id.ts";
+import type { ErrorResponse } from "../../../src/wire/messages/client_messages.ts";
 import { ClusterCalls } from "../../../src/server/gateways/api/cluster_calls.ts";
 import type { Problem } from "../../../src/server/gateways/api/problems.ts";
 import { ClusterClient } from "../../../src/server/gateways/etcd/cluster/cluster_client.ts";

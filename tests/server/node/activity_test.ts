@@ -3,10 +3,10 @@ import { describe, it } from "node:test";
 import { ActivityRecorder } from "../../../src/core/driver/activity.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { Transport } from "../../../src/core/transport/transport.ts";
-import type { NodeActivity } from "../../../src/core/wire/messages/node_activity.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import type { NodeActivity } from "../../../src/wire/messages/node_activity.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import { DriverWorld } from "../../core/driver/driver_world.ts";
-import { appendEntries } from "../../core/wire/wire_samples.ts";
+import { appendEntries } from "../../wire/wire_samples.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const PUT = encodeKvCommand({ type: "increment", key: Uint8Array.of(1), amount: 1 });

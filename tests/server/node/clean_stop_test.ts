@@ -12,10 +12,7 @@ import {
   ETCD_PORT,
   type SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import {
-  makeRequestId,
-  REQUEST_ID_RANDOM_BYTES,
-} from "../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId, REQUEST_ID_RANDOM_BYTES } from "../../../src/wire/messages/command_id.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";

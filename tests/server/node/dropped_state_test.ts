@@ -6,7 +6,7 @@ import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { encodeKvCommand, encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand, encodeKvWatch } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   bytes,
   EVERYTHING,

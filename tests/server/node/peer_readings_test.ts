@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { PeerReadings } from "../../../src/core/observability/node_readings.ts";
+import type { PeerReadings } from "../../../src/core/driver/node_readings.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 

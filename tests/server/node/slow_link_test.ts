@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROPOSALS_BATCH_MAX } from "../../../src/base/limits.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 

@@ -5,7 +5,7 @@ import {
   machineName,
   type SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 

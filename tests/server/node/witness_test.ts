@@ -14,8 +14,8 @@ import type {
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
 import { encodeWitnessBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
-import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
-import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
+import { encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
+import { bytesOf, configuration, identity } from "../../wire/wire_samples.ts";
 import { addressOf, MembershipWorld } from "./cluster/membership_world.ts";
 import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { release, ReleaseWorld, unversioned } from "./release_world.ts";

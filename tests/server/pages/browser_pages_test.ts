@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BrowserPages } from "../../../src/server/pages/browser_pages.ts";
 import { cachedReader, PageGuard } from "../../../src/server/pages/page_guard.ts";
-import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../src/wire/pages/live_view.ts";
 
 const TOKEN = "a-token-of-many-characters";
 const readToken = () => Promise.resolve(new TextEncoder().encode(TOKEN));

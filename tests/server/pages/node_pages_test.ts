@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
 import { PageGuard } from "../../../src/server/pages/page_guard.ts";
-import type { NodeReadings } from "../../../src/core/observability/node_readings.ts";
+import type { NodeReadings } from "../../../src/core/driver/node_readings.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
-import { memberOf } from "../../tools/cli/fake_status.ts";
+import { memberOf } from "../../cli/fake_status.ts";
 import {
   nodeReadings as readingsWithOneDown,
   raftReadings,
-} from "../../core/observability/fake_readings.ts";
-import { sampleOf } from "../../core/observability/prometheus_text.ts";
+} from "../observability/fake_readings.ts";
+import { sampleOf } from "../observability/prometheus_text.ts";
 
 /** The readings of the leader of three connected nodes. */
 function nodeReadings(fields: Parameters<typeof readingsWithOneDown>[0] = {}): NodeReadings {

@@ -9,9 +9,9 @@ import {
 } from "../../../src/base/limits.ts";
 import type { OpenListener } from "../../../src/server/node/port/named_listener.ts";
 import { type Page, type PageRequest, servePages } from "../../../src/server/pages/page_server.ts";
-import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../src/adapters/detect.ts";
 import { FileError, type ListenOptions, NetworkError } from "../../../src/base/runtime/runtime.ts";
-import { Credentials } from "../../../src/core/transport/credentials.ts";
+import { Credentials } from "../../../src/wire/security/credentials.ts";
 import { DriverClock } from "../../core/driver/driver_world.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
 import { ManualStream } from "../gateways/http/manual_stream.ts";

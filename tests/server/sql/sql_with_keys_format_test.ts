@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { joinBytes } from "../../../src/base/bytes.ts";
 import { streamChunkCopies } from "../../../src/core/state_machine/machine_reuse.ts";
 import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import { SqlWithKeys } from "../../../src/server/sql/sql_with_keys.ts";
 import { PageMachine } from "../../../src/stores/sql/pages/page_machine.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../src/stores/sql/protocol/sql_limits.ts";

@@ -4,7 +4,7 @@ import { toDrillId } from "../../../src/base/drill_id.ts";
 import { discoveredClusterId } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { BackupFacts, Probe } from "../../../src/server/startup/startup_facts.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
+import type { BootstrapState } from "../../../src/wire/messages/bootstrap_state.ts";
 import {
   addressOf,
   emptyNode,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { classifyReply } from "../../../src/server/startup/probe_result.ts";
-import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
-import { refuseHello } from "../../../src/core/wire/messages/hello.ts";
+import type { StatusResponse } from "../../../src/wire/messages/client_messages.ts";
+import { refuseHello } from "../../../src/wire/messages/hello.ts";
 
 function kindOf(status: object | null): string {
   const reply = { ...refuseHello("none", ""), clusterName: "c", clusterId: "ab", nodeId: 3 };

@@ -6,7 +6,7 @@ import {
   type ProbeSource,
 } from "../../../src/server/startup/startup_facts.ts";
 import type { Member } from "../../../src/base/types.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
+import type { BootstrapState } from "../../../src/wire/messages/bootstrap_state.ts";
 
 export const RESTORE_AFTER_MS = 300_000;
 

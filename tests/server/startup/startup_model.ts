@@ -16,7 +16,7 @@ import {
   type ProbeResult,
   recordedClusters,
 } from "../../../src/server/startup/startup_facts.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
+import type { BootstrapState } from "../../../src/wire/messages/bootstrap_state.ts";
 import {
   addressOf,
   memberOf,

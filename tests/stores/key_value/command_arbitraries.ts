@@ -6,7 +6,7 @@ import type {
   KvLifetime,
   KvOperation,
   KvTransaction,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { fc } from "../../kit/fast_check.ts";
 import { tagged } from "../../kit/tagged_record.ts";
 

@@ -34,13 +34,13 @@ import { runToCompletion } from "../../../src/core/state_machine/long_work.ts";
 import { readSnapshotFrames } from "../../../src/core/state_machine/snapshot_frames.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvLifetime,
   type KvResult,
   NO_CONDITION,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { seedsOf } from "../../kit/slice.ts";
 import { bytesOf, textOf } from "./latin1.ts";
 import { allChunks, asyncChunks } from "../../core/state_machine/async_chunks.ts";

@@ -3,14 +3,14 @@ import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { EXPIRIES_PER_ENTRY_MAX, LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../src/base/limits.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
-import { decodeKvResult, encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvLifetime,
   type KvQuery,
   type KvResult,
   NO_CONDITION,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { valuesOf } from "../../kit/slice.ts";
 import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../kit/fast_check.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvOperation,
   NO_CONDITION,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { StoreReplica } from "./store_replica.ts";
 import { allChunks, asyncChunks } from "../../core/state_machine/async_chunks.ts";
 import { plainPut } from "../../kit/plain_put.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ACCESS_RULES_MAX } from "../../../src/base/limits.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KvAccessRule } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
+import type { KvAccessRule } from "../../../src/wire/key_value/kv_messages.ts";
 import { StoreReplica } from "./store_replica.ts";
 
 const RULES: readonly KvAccessRule[] = [

@@ -11,7 +11,7 @@ import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../src/wire/messages/command_id.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { Prng } from "../../../src/tools/simulator/prng.ts";
 import { stateMachineContract } from "../../../src/tools/testing/state_machine_contract.ts";
@@ -20,14 +20,14 @@ import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../src/core/wire/messages/kv_codec.ts";
+} from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvCondition,
   type KvLifetime,
   type KvQuery,
   NO_CONDITION,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { valuesOf } from "../../kit/slice.ts";
 import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../kit/fast_check.ts";

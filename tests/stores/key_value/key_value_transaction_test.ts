@@ -13,7 +13,7 @@ import { runToCompletion } from "../../../src/core/state_machine/long_work.ts";
 import { KeyValueSettings } from "../../../src/stores/key_value/key_value_settings.ts";
 import { KeyValueTable } from "../../../src/stores/key_value/key_value_table.ts";
 import { applyTransaction } from "../../../src/stores/key_value/key_value_transaction.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCompare,
   type KvDeleteOperation,
@@ -25,7 +25,7 @@ import {
   type KvTransaction,
   NO_CONDITION,
   PLAIN_RANGE,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { StoreReplica } from "./store_replica.ts";
 import { bytes } from "./watched_replica.ts";
 

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../src/base/errors.ts";
 import { INDEX_LEAP, RANGES_WATCHED_MAX, WATCH_RESPONSE_BYTES } from "../../../src/base/limits.ts";
 import { prefixRange, singleKeyRange } from "../../../src/client/key_value/key_range.ts";
-import { encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KvWatch } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvWatch } from "../../../src/wire/key_value/kv_codec.ts";
+import type { KvWatch } from "../../../src/wire/key_value/kv_messages.ts";
 import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
 
 describe("KeyValueWatches", () => {

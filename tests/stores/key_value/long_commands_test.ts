@@ -5,13 +5,13 @@ import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../src/wire/messages/command_id.ts";
 import { prefixRange } from "../../../src/client/key_value/key_range.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../src/core/state_machine/state_machine.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
-import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
-import { type KvCommand, NO_CONDITION } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand } from "../../../src/wire/key_value/kv_codec.ts";
+import { type KvCommand, NO_CONDITION } from "../../../src/wire/key_value/kv_messages.ts";
 import { bytes } from "./watched_replica.ts";
 import { asyncChunks } from "../../core/state_machine/async_chunks.ts";
 

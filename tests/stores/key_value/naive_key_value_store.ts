@@ -6,7 +6,7 @@ import {
   TTL_MS_MAX,
   VALUE_BYTES_MAX,
 } from "../../../src/base/limits.ts";
-import { formatEtcdId } from "../../../src/core/wire/messages/etcd_id.ts";
+import { formatEtcdId } from "../../../src/wire/key_value/etcd_id.ts";
 import type {
   KvCommand,
   KvCondition,
@@ -18,7 +18,7 @@ import type {
   KvPut,
   KvQuery,
   KvResult,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 
 interface NaiveEntry {
   readonly key: number[];

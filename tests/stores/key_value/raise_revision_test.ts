@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP, REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../src/base/limits.ts";
-import { encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KvCommand } from "../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvWatch } from "../../../src/wire/key_value/kv_codec.ts";
+import type { KvCommand } from "../../../src/wire/key_value/kv_messages.ts";
 import { deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
 
 const RAISED = 500 + REVISION_LEAP;

@@ -5,8 +5,8 @@ import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KvCommand, KvQuery, KvResult } from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_codec.ts";
+import type { KvCommand, KvQuery, KvResult } from "../../../src/wire/key_value/kv_messages.ts";
 import { allChunks, asyncChunks } from "../../core/state_machine/async_chunks.ts";
 
 export const LIST_ALL = {

@@ -7,8 +7,8 @@ import {
   decodeKvResult,
   encodeKvQuery,
   encodeKvWatch,
-} from "../../../src/core/wire/messages/kv_codec.ts";
-import { type KvResult, PLAIN_RANGE } from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_codec.ts";
+import { type KvResult, PLAIN_RANGE } from "../../../src/wire/key_value/kv_messages.ts";
 import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
 
 const ALL = prefixRange(bytes(""));

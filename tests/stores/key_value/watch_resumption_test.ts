@@ -8,13 +8,13 @@ import { WATCH_RESPONSE_BYTES } from "../../../src/base/limits.ts";
 import { prefixRange, singleKeyRange } from "../../../src/client/key_value/key_range.ts";
 import type { WatchHandle, WatchReader } from "../../../src/core/state_machine/machine_watches.ts";
 import type { Index } from "../../../src/base/types.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 import type {
   KvChange,
   KvCommand,
   KvQuery,
   KvWatch,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { valuesOf } from "../../kit/slice.ts";
 import {
   bytes,

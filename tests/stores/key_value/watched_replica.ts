@@ -13,13 +13,13 @@ import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvWatch,
-} from "../../../src/core/wire/messages/kv_codec.ts";
+} from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvChange,
   type KvCommand,
   type KvWatch,
   NO_CONDITION,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { asyncChunks } from "../../core/state_machine/async_chunks.ts";
 
 const encoder = new TextEncoder();

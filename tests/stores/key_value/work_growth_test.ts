@@ -7,16 +7,16 @@ import { describe, it } from "node:test";
 import { LIST_ITEMS_MAX } from "../../../src/base/limits.ts";
 import { prefixRange } from "../../../src/client/key_value/key_range.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvRange,
   type KvRangeResult,
   PLAIN_RANGE,
-} from "../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../src/wire/key_value/kv_messages.ts";
 import { EntryPages } from "../../../src/stores/key_value/entry_pages.ts";
 import { KeyValueLeases } from "../../../src/stores/key_value/key_value_leases.ts";
-import { LineWorld } from "../../tools/cli/line_world.ts";
-import { StoreProposer } from "../../tools/cli/store_proposer.ts";
+import { LineWorld } from "../../cli/line_world.ts";
+import { StoreProposer } from "../../cli/store_proposer.ts";
 import { bytes, textOf } from "./watched_replica.ts";
 
 const SCALE = 4;

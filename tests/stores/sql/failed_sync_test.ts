@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { healthyDisk } from "../../../src/tools/simulator/world/simulated_disk.ts";
-import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
+import { AdviceWorld, SQL } from "../../cli/cluster/advice_world.ts";
 
 const FILES = "data/machine_state/files";
 const SYNC_ONLY = { lacksWriteBackWatch: true };

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { DATABASE_VERIFY_INTERVAL_MS_MIN } from "../../../src/base/limits.ts";
 import { sendCall } from "../../../src/client/proposer.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
+import { AdviceWorld, SQL } from "../../cli/cluster/advice_world.ts";
 import { pipelineOf, type Reply, replyOf } from "./simulation/stand_in.ts";
 
 const FILES = "data/machine_state/files";

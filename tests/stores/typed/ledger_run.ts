@@ -1,10 +1,10 @@
 /** Runs ledger_machine.ts in a simulated cluster, with subscribers and an unreliable receiver. */
 import assert from "node:assert/strict";
 import { type EffectContext, RaftClient } from "../../../mod.ts";
-import { detectMicrotaskDrain, detectTemporaryFiles } from "../../../src/base/runtime/detect.ts";
+import { detectMicrotaskDrain, detectTemporaryFiles } from "../../../src/adapters/detect.ts";
 import { sleep } from "../../../src/base/runtime/next_turn.ts";
 import { sendCall } from "../../../src/client/proposer.ts";
-import { encodeOperatorCall } from "../../../src/core/wire/messages/operator_call.ts";
+import { encodeOperatorCall } from "../../../src/wire/messages/operator_call.ts";
 import type {
   SimulationSubject,
   SubjectContext,

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
-import { JOIN, TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
+import { JOIN, TYPED, typedMachine } from "../../cli/cluster/advice_world.ts";
 
 export const ENDINGS = ["crash", "stop", "stop under load"] as const;
 

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { RefusedError } from "../../../src/base/errors.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
-import { TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
+import { TYPED, typedMachine } from "../../cli/cluster/advice_world.ts";
 
 /**
  * - `rolling`: both servers get the edit, one after the other.

@@ -4,7 +4,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { z } from "zod";
 import { defineStateMachine, KeyValueClient } from "../../../mod.ts";
 import { SQL_RULE_PREFIX } from "../../../src/client/key_value/sql_rule.ts";
-import type { LiveRows } from "../../../src/core/wire/messages/live_data.ts";
+import type { LiveRows } from "../../../src/wire/pages/live_data.ts";
 import { ONLY_QUERIES } from "../../../src/server/pages/page_advice.ts";
 import { sqlFetch, sqlStore } from "../../../src/server/sql/mod.ts";
 import { eventually, TEST_TIMEOUT_MS } from "../../e2e/kit/eventually.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
 import { KeyValueClient, KeyValueStore } from "../../../mod.ts";
-import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../src/wire/pages/live_view.ts";
 import { figuresOf } from "../../../src/tools/browser/live/figures.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
 import { formatDuration } from "../../../src/tools/browser/live/quantities.ts";
 import { rateText } from "../../../src/tools/browser/live/sampler.ts";
-import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
+import { explainMissingLogs } from "../../../src/tools/browser/live/panels/missing_logs.ts";
 import { extractCommands, situationOf } from "../../../src/tools/browser/live/situation.ts";
 import { MockCluster } from "./kit/live_views.ts";
 

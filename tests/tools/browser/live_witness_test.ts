@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
-import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
+import { explainMissingLogs } from "../../../src/tools/browser/live/panels/missing_logs.ts";
 import {
   type ClusterSituation,
   situationOf as situationIn,
@@ -9,7 +9,7 @@ import {
 } from "../../../src/tools/browser/live/situation.ts";
 import { buildLogGrid } from "../../../src/tools/browser/parts/log_grid.ts";
 import type { Picture } from "../../../src/tools/browser/parts/picture.ts";
-import type { LiveWitness } from "../../../src/core/wire/messages/live_view.ts";
+import type { LiveWitness } from "../../../src/wire/pages/live_view.ts";
 import { MockCluster } from "./kit/live_views.ts";
 
 /** Node 1 leads, and node 3 is the witness. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { BeginRecord } from "../../../src/core/black_box/box_record.ts";
+import type { BeginRecord } from "../../../src/server/black_box/box_record.ts";
 import { orderTurns } from "../../../src/tools/incident/causal_order.ts";
 import { type MessageSendOrArrival, RecordedRun } from "../../../src/tools/incident/runs.ts";
 

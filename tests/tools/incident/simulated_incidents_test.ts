@@ -1,7 +1,7 @@
 /** Compares incidents of simulated clusters with what really happened in the simulator. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { findSections, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
+import { findSections, PAGE_BYTES } from "../../../src/server/black_box/pages.ts";
 import type { IncidentTurn } from "../../../src/tools/incident/incident_file.ts";
 import { makeIncident, type RecorderData } from "../../../src/tools/incident/make_incident.ts";
 import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { joinChunks } from "../../../mod.ts";
 import { isSameBytes } from "../../../src/base/bytes.ts";
 import { REHEARSAL_MEMORY_BYTES_MAX } from "../../../src/base/limits.ts";
-import { systemTemporaryFiles } from "../../../src/base/runtime/shared/files/system_temporary_files.ts";
+import { systemTemporaryFiles } from "../../../src/adapters/files/system_temporary_files.ts";
 import { isReordered } from "../../../src/tools/rehearsal/content_order.ts";
 import { formatStatePair } from "../../../src/tools/rehearsal/format_bytes.ts";
 import { asSpooledBytes, chunksOf, Spool } from "../../../src/tools/rehearsal/spool.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
-import { writeClientMessage } from "../../../src/core/wire/messages/client_codec.ts";
+import { ByteBuilder } from "../../../src/wire/format/byte_builder.ts";
+import { writeClientMessage } from "../../../src/wire/messages/client_codec.ts";
 import { FrameFaults } from "../../../src/tools/simulator/faults/fault_context.ts";
 import { healthyNetwork } from "../../../src/tools/simulator/world/simulated_link.ts";
 

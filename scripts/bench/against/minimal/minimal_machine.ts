@@ -25,7 +25,7 @@ import {
   type PlainPut,
   readPlainPut,
   ReusedPutResult,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
+} from "../../../../src/wire/key_value/kv_codec.ts";
 
 const LENGTH_BYTES = 4;
 const ONLY_PUTS = "The minimal state machine supports only unconditional puts";

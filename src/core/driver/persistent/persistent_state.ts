@@ -8,7 +8,7 @@
  */
 import { errorMessage, ShutdownError, StorageError } from "../../../base/errors.ts";
 import { type Clock, FileError } from "../../../base/runtime/runtime.ts";
-import type { Logger } from "../../observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { PersistentStateMachine } from "../../state_machine/persistent_state_machine.ts";
 import { DamageAlarm } from "../../storage/directory/damage_alarm.ts";

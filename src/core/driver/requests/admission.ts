@@ -28,7 +28,7 @@ import {
   TooLargeError,
 } from "../../../base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
-import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES } from "../../../wire/messages/command_id.ts";
 import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import { NO_BUDGETS, SMALL_MESSAGE_BYTES } from "../../../base/runtime/memory_budgets.ts";

@@ -13,7 +13,7 @@ import { cliText } from "../../../base/advice.ts";
 import { raiseLimitFix } from "../driver_advice.ts";
 import { type RaftError, RefusedError } from "../../../base/errors.ts";
 import { CLIENT_SHARE, LEASES_MAX, SESSIONS_MAX, WATCHES_MAX } from "../../../base/limits.ts";
-import type { LimitName, LimitReports } from "../../observability/limit_reports.ts";
+import type { LimitName, LimitReports } from "../limit_reports.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { GrantedResourceKind } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Index } from "../../../base/types.ts";

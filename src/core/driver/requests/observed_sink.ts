@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
+import type { ProposalOutcome } from "../../../wire/messages/client_messages.ts";
 import type { ProposalSink } from "./requests.ts";
 
 /**

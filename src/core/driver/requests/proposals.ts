@@ -12,7 +12,7 @@ import {
   PROPOSALS_WAITING_BYTES_MAX,
   PROPOSALS_WAITING_MAX,
 } from "../../../base/limits.ts";
-import type { ProposalReadings } from "../../observability/node_readings.ts";
+import type { ProposalReadings } from "../node_readings.ts";
 import type { RecordBatch } from "../../storage/log/log.ts";
 import {
   type BatchHeader,

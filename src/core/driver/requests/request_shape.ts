@@ -10,9 +10,9 @@ import {
   type RaftError,
   TooLargeError,
 } from "../../../base/errors.ts";
-import { shapeOfJson } from "../../../base/json_shape.ts";
+import { shapeOfJson } from "../../../base/text/json_shape.ts";
 import { type MemoryBudgets, SMALL_MESSAGE_BYTES } from "../../../base/runtime/memory_budgets.ts";
-import { formatSize } from "../../config/units.ts";
+import { formatSize } from "../../../base/text/units.ts";
 import type { Store } from "../../state_machine/store.ts";
 
 /** A value may have 200 levels, and each level of a `Map` takes three levels of JSON. */

@@ -5,7 +5,7 @@
  * @module
  */
 import type { UpgradeWait } from "../../consensus/change_refusal.ts";
-import type { FormatWait } from "../../wire/messages/node_status.ts";
+import type { FormatWait } from "../../../wire/messages/node_status.ts";
 
 const HOLDS_FORMAT = "it was started with --hold-format: restart it without that setting";
 export const UNREACHABLE = "it is not connected: start it; remove it only if it is gone for good";

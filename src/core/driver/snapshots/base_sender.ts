@@ -6,7 +6,7 @@
  */
 import type { SendBase } from "../../consensus/effects.ts";
 import type { InstallSnapshotRequest } from "../../consensus/messages.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
 import { encodeWitnessBase } from "../../storage/snapshots/snapshot_format.ts";
 import type { DriverOptions } from "../driver_options.ts";

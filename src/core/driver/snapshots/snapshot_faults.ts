@@ -19,7 +19,7 @@
 import { AssertionError } from "../../../base/assert.ts";
 import { asError, ShutdownError, StorageError } from "../../../base/errors.ts";
 import { SPACE_RETRY_MS_MAX } from "../../../base/limits.ts";
-import type { SnapshotReadings } from "../../observability/node_readings.ts";
+import type { SnapshotReadings } from "../node_readings.ts";
 import { FileError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
   SnapshotReader,

@@ -24,7 +24,7 @@
 import type { SendSnapshot } from "../../consensus/effects.ts";
 import type { InstallSnapshotResponse } from "../../consensus/messages.ts";
 import { SNAPSHOT_WINDOW_BYTES_MAX, SNAPSHOT_WINDOW_BYTES_MIN } from "../../../base/limits.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import { ReaderClosedError } from "../../storage/snapshots/open_readers.ts";
 import type {

@@ -6,7 +6,7 @@
 import { RefusedError } from "../../../base/errors.ts";
 import { SHORT_COMMAND_BYTES_MAX } from "../../../base/limits.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import { formatSize } from "../../config/units.ts";
+import { formatSize } from "../../../base/text/units.ts";
 import type { Store } from "../../state_machine/store.ts";
 import { SEE_STATUS_FIX } from "../driver_advice.ts";
 

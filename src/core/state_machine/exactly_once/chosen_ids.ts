@@ -22,7 +22,7 @@ import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.
 import { CHOSEN_ID_KEPT_MS_MIN, CHOSEN_IDS_MAX, REQUEST_WINDOW_MS } from "../../../base/limits.ts";
 import type { Index, LogTimeMs } from "../../../base/types.ts";
 import { finishHash, HASH_SEED, hashBytes, toDigest } from "../content_hash.ts";
-import { COMMAND_ID_BYTES, REQUEST_ID_RANDOM_BYTES } from "./command_id.ts";
+import { COMMAND_ID_BYTES, REQUEST_ID_RANDOM_BYTES } from "../../../wire/messages/command_id.ts";
 import { RequestIdIndex } from "./request_id_index.ts";
 
 /** The bytes of a chosen id before these are zero. */

@@ -41,7 +41,7 @@ import type { CommandsAhead } from "../state_machine.ts";
 import { hashRequestId, RequestIdIndex } from "./request_id_index.ts";
 import type { ResultRecord } from "./result_page.ts";
 import { ResultQueue, type ResultQueueView, slotInPage } from "./result_queue.ts";
-import { requestIssueTimeMs } from "./command_id.ts";
+import { requestIssueTimeMs } from "../../../wire/messages/command_id.ts";
 
 export const STALE_EVICTIONS_MAX = 16;
 

@@ -24,7 +24,7 @@ import { getUint32, putUint32 } from "../../../base/bytes.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
 import { finishHash, hashBytes, hashInteger } from "../content_hash.ts";
 import type { SnapshotFrameWriter } from "../snapshot_frames.ts";
-import { COMMAND_ID_BYTES, requestIssueTimeMs } from "./command_id.ts";
+import { COMMAND_ID_BYTES, requestIssueTimeMs } from "../../../wire/messages/command_id.ts";
 import { hashRequestId } from "./request_id_index.ts";
 
 export const PAGE_BITS = 12;

@@ -9,7 +9,11 @@
  */
 import { getUint32BigEndian, putUint32BigEndian } from "../../../base/bytes.ts";
 import { digestOfBytes } from "../command_digest.ts";
-import { isSessionCommand, readSessionCommandId, SESSION_NONCE_BYTES } from "./command_id.ts";
+import {
+  isSessionCommand,
+  readSessionCommandId,
+  SESSION_NONCE_BYTES,
+} from "../../../wire/messages/command_id.ts";
 
 const OWNER_OFFSET = SESSION_NONCE_BYTES / 2;
 

@@ -25,7 +25,7 @@ import { getUint32 } from "../../../base/bytes.ts";
 import { SESSION_TIMEOUT_MS_MAX } from "../../../base/limits.ts";
 import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteSource } from "../byte_source.ts";
-import { toByteString } from "../byte_string.ts";
+import { toByteString } from "../../../base/text/byte_string.ts";
 import {
   badSnapshotError,
   readSnapshotFrames,
@@ -33,7 +33,7 @@ import {
   SnapshotFrameWriter,
   SnapshotRecordReader,
 } from "../snapshot_frames.ts";
-import { SESSION_NONCE_BYTES, SESSION_SEQUENCE_MAX } from "./command_id.ts";
+import { SESSION_NONCE_BYTES, SESSION_SEQUENCE_MAX } from "../../../wire/messages/command_id.ts";
 import {
   type SessionLimits,
   SessionTable,

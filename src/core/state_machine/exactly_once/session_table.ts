@@ -33,10 +33,10 @@ import {
   SESSIONS_MAX,
 } from "../../../base/limits.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
-import { fromByteString } from "../byte_string.ts";
+import { fromByteString } from "../../../base/text/byte_string.ts";
 import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from "../content_hash.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
-import type { SessionCommandId } from "./command_id.ts";
+import type { SessionCommandId } from "../../../wire/messages/command_id.ts";
 import type { DigestedResult } from "./deduplication.ts";
 import { ownerIdInNonce } from "./session_owner.ts";
 import type { ApplyContext } from "../state_machine.ts";

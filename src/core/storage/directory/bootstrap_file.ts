@@ -12,8 +12,8 @@
 import { BadDataError, ProtocolError } from "../../../base/errors.ts";
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { FORMAT_MAX, SPARE_FORMAT } from "../../../base/types.ts";
-import type { BootstrapState } from "../../wire/messages/bootstrap_state.ts";
-import { decodeStartupState, encodeStartupState } from "../../wire/messages/storage_codec.ts";
+import type { BootstrapState } from "../../../wire/messages/bootstrap_state.ts";
+import { decodeStartupState, encodeStartupState } from "../../../wire/messages/storage_codec.ts";
 import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import { openIfExists } from "../sync_file.ts";

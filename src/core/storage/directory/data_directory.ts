@@ -62,7 +62,7 @@ import {
   type Runtime,
 } from "../../../base/runtime/runtime.ts";
 import { FORMAT_MIN, type NodeId, WITNESS_FORMAT } from "../../../base/types.ts";
-import type { Identity } from "../../wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
 import { SnapshotDirectory } from "../snapshots/snapshot_directory.ts";

@@ -16,7 +16,7 @@ import {
   type Runtime,
 } from "../../../base/runtime/runtime.ts";
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
-import type { Identity } from "../../wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import type { Log } from "../log/log.ts";
 import { checkForeignLinks } from "./foreign_files.ts";
 import type { HardState } from "./hard_state_store.ts";

@@ -35,7 +35,7 @@ import { assert } from "../../../base/assert.ts";
 import { BadDataError, ProtocolError, type StorageError } from "../../../base/errors.ts";
 import { parentDirectory } from "../../../base/runtime/file_path.ts";
 import type { File, Runtime } from "../../../base/runtime/runtime.ts";
-import { decodeHardState, encodeHardState } from "../../wire/messages/storage_codec.ts";
+import { decodeHardState, encodeHardState } from "../../../wire/messages/storage_codec.ts";
 import { checksummedSize, decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import type { HardState, HardStateStore } from "./hard_state_store.ts";
 import { SECTOR_BYTES } from "../log/unit.ts";

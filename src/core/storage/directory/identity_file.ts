@@ -15,7 +15,7 @@ import {
   decodeIdentity,
   encodeIdentity,
   type Identity,
-} from "../../wire/messages/storage_codec.ts";
+} from "../../../wire/messages/storage_codec.ts";
 import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { checkFormatVersion, isFileMissing } from "../storage_errors.ts";
 import { replaceFile } from "./replace_file.ts";

@@ -6,7 +6,7 @@
  */
 import { ProtocolError } from "../../../base/errors.ts";
 import { type Configuration, EntryKind, type Index, type InstanceId } from "../../../base/types.ts";
-import { decodeConfiguration, type Identity } from "../../wire/messages/storage_codec.ts";
+import { decodeConfiguration, type Identity } from "../../../wire/messages/storage_codec.ts";
 import type { EntryHeader } from "../log/log.ts";
 import { recordPayload } from "../log/record.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";

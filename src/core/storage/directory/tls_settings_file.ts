@@ -17,7 +17,7 @@ import { tlsRequiredFix } from "../storage_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import { FileError, type FileSystem } from "../../../base/runtime/runtime.ts";
-import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
+import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/advice/tls_advice.ts";
 import { NoSpaceError } from "../storage_errors.ts";
 import { checkFileAccess } from "./foreign_files.ts";
 import { replaceFile } from "./replace_file.ts";

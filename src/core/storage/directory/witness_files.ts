@@ -1,6 +1,6 @@
 /** Rejects the files of a witness in operations that need application state. */
 import { RefusedError } from "../../../base/errors.ts";
-import type { Identity } from "../../wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
 /** A base snapshot is the snapshot of a witness. */

@@ -1,6 +1,6 @@
 /**
  * The file `write_hash`, which records the write hash of a typed state machine at one applied
- * entry (driver/checks/replay_check.ts). A node can start without this file.
+ * entry (driver/typed/replay_check.ts). A node can start without this file.
  *
  * The file has two slots, at the offsets 0 and 4096. Each is a checked message (checked_message.ts)
  * that contains JSON. Writes alternate between the slots, so a torn write leaves the previous

@@ -26,7 +26,7 @@ import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import {
   EntryKind,
   type Index,

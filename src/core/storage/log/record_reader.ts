@@ -6,7 +6,7 @@
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64 } from "../../../base/bytes.ts";
 import { BadDataError, StorageError } from "../../../base/errors.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { Index } from "../../../base/types.ts";
 import type { ReadRange, RecordBatch } from "./log.ts";
 import { RECORD_HEADER_BYTES, recordEnd, recordFault } from "./record.ts";

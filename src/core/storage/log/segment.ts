@@ -27,7 +27,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import type { RecordBatch } from "./log.ts";

@@ -62,7 +62,7 @@
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, isZero, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { ENTRY_BYTES_MAX, UNIT_BYTES_MAX } from "../../../base/limits.ts";
-import { crc32, crc32OfWords } from "../../../base/runtime/checksum.ts";
+import { crc32, crc32OfWords } from "../../../base/crypto/checksum.ts";
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import { recordBytes } from "./record.ts";
 

@@ -9,7 +9,7 @@ import { DAMAGED_DIRECTORY_FIX, encryptedSnapshotFix } from "../storage_advice.t
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import { BadDataError, RefusedError, StorageError } from "../../../base/errors.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
 import { CHECKED_HEADER_BYTES } from "../checked_message.ts";
 import { newerFormatError } from "../storage_errors.ts";

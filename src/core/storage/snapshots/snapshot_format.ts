@@ -50,7 +50,7 @@ import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX } from "../../../base/limits.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import {
   type Configuration,
   type Index,
@@ -59,7 +59,10 @@ import {
   type SnapshotId,
   type Term,
 } from "../../../base/types.ts";
-import { decodeSnapshotHeader, encodeSnapshotHeader } from "../../wire/messages/storage_codec.ts";
+import {
+  decodeSnapshotHeader,
+  encodeSnapshotHeader,
+} from "../../../wire/messages/storage_codec.ts";
 import { checksummedSize, decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 
 /** This build writes this format version, and reads no newer one. */

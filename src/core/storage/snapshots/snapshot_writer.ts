@@ -10,7 +10,7 @@
  */
 import { StorageError } from "../../../base/errors.ts";
 import { SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_UNSYNCED_BYTES_MAX } from "../../../base/limits.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import type { Clock, File, FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { syncFile } from "../sync_file.ts";

@@ -1,5 +1,5 @@
 /** Advice for HTTP clients, which do not know whether the node is the binary or the library. */
-import { shellQuote } from "../../../base/shell_quote.ts";
+import { shellQuote } from "../../../base/text/shell_quote.ts";
 
 export const TLS_FIX = "use https:// and a client certificate, as in curl --cacert ca.crt --cert " +
   "client.crt --key client.key; see raft help tls client";

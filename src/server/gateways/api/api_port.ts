@@ -13,7 +13,7 @@ import { assert } from "../../../base/assert.ts";
 import type { ByteStream, Listener } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import { PendingWrites } from "../../../client/pending/pending_writes.ts";
-import { RequestIds } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { RequestIds } from "../../../wire/messages/command_id.ts";
 import { Forwarders } from "../../node/clients/forwarder.ts";
 import type { Gateway, ServingNode } from "../../node/gateway.ts";
 import type { ApiOptions } from "../../node/options/node_options.ts";

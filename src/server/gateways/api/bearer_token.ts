@@ -11,7 +11,7 @@ import { importPKCS8, importX509 } from "jose/key/import";
 import { SignJWT } from "jose/jwt/sign";
 import { jwtVerify } from "jose/jwt/verify";
 import * as z from "zod/mini";
-import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { Caller } from "../../../wire/messages/hello.ts";
 
 /** The only algorithm. A token cannot select another one. */
 const ALGORITHM = "ES256";

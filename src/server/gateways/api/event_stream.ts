@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { QueryFreshness } from "../../../core/wire/messages/client_messages.ts";
+import type { QueryFreshness } from "../../../wire/messages/client_messages.ts";
 import type { BodyPart } from "../http/calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
 import type { Problem } from "./problems.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { toText } from "../../../base/runtime/escaped_text.ts";
+import { toText } from "../../../base/text/escaped_text.ts";
 import type {
   DeleteStepResult,
   ListStepResult,
@@ -18,8 +18,8 @@ import {
   parseTransactionJson,
   TransactionSizeError,
 } from "../../../client/key_value/transaction_parser.ts";
-import { UsageError } from "../../../core/config/usage_error.ts";
-import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
+import { UsageError } from "../../../base/usage_error.ts";
+import type { KvItem } from "../../../wire/key_value/kv_messages.ts";
 import { invalidRequest, Problem } from "./problems.ts";
 
 type JsonObject = Record<string, unknown>;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { fromByteString, toByteString } from "../../../core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../base/text/byte_string.ts";
 import type { BodyPart, LazyChunk } from "../http/calls.ts";
 
 const LONG_STRING_LENGTH = 4 * 1024;

@@ -5,7 +5,7 @@
  */
 import { cliText } from "../../../base/advice.ts";
 import { type Applied, cliFixLines, RaftError, RefusedError } from "../../../base/errors.ts";
-import { redactTokens } from "../../../base/without_tokens.ts";
+import { redactTokens } from "../../../base/text/without_tokens.ts";
 import type { Index } from "../../../base/types.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";

@@ -7,13 +7,13 @@
 import type * as z from "zod/mini";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../../base/types.ts";
-import { parseDuration, type QuantityRange } from "../../../core/config/units.ts";
+import { parseDuration, type QuantityRange } from "../../../base/text/units.ts";
 import type {
   Consistency,
   ProposalOutcome,
   QueryFreshness,
   QueryOutcome,
-} from "../../../core/wire/messages/client_messages.ts";
+} from "../../../wire/messages/client_messages.ts";
 import type { BodyPart } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { RESENDING_DENO_FIX } from "../http/resending_clients.ts";

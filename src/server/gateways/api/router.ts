@@ -4,19 +4,19 @@
  * @module
  */
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import { fromByteString } from "../../../base/text/byte_string.ts";
 import type { ClusterId } from "../../../base/types.ts";
-import { noSqlStoreError } from "../../../core/state_machine/state_machine_advice.ts";
+import { noSqlStoreError } from "../../../base/advice/state_machine_advice.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { RESENDING_DENO_FIX, resendRefusal } from "../http/resending_clients.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
 import { browserRequestProblem, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, REJECTION_MS, rejectionStream } from "./event_source.ts";
-import { keyRoutes } from "./key_routes.ts";
-import { leaseRoutes } from "./lease_routes.ts";
-import { lockRoutes } from "./lock_routes.ts";
-import { machineRoutes } from "./machine_routes.ts";
+import { keyRoutes } from "./routes/key_routes.ts";
+import { leaseRoutes } from "./routes/lease_routes.ts";
+import { lockRoutes } from "./routes/lock_routes.ts";
+import { machineRoutes } from "./routes/machine_routes.ts";
 import { openApiDocument } from "./openapi.ts";
 import { errorToProblem, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { percentDecode } from "./request_text.ts";
@@ -29,9 +29,9 @@ import {
   type SqlRoutes,
   VERSION_PATHS,
 } from "./sql_requests.ts";
-import { subscribeRoute } from "./subscribe_route.ts";
+import { subscribeRoute } from "./routes/subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
-import { watchRoutes } from "./watch_routes.ts";
+import { watchRoutes } from "./routes/watch_routes.ts";
 
 export interface RouterContext {
   readonly clock: Clock;

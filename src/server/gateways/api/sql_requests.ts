@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { redactTokens } from "../../../base/without_tokens.ts";
+import { redactTokens } from "../../../base/text/without_tokens.ts";
 import type { CallOrigin } from "../../../client/proposer.ts";
 import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import { SQL_KEY_FIX } from "./api_advice.ts";

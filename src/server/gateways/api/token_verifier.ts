@@ -5,7 +5,7 @@
  * @module
  */
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import { clusterTokenFix, NEW_TOKEN_FIX } from "./api_advice.ts";
 import { readSignedToken, type TokenClaims } from "./bearer_token.ts";
 import { Problem, unauthenticated } from "./problems.ts";

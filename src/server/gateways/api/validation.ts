@@ -7,7 +7,7 @@
  * @module
  */
 import type * as z from "zod/mini";
-import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import { nearestMatch } from "../../../base/text/nearest_match.ts";
 import { invalidRequest, type Problem } from "./problems.ts";
 import { parseQueryString } from "./request_text.ts";
 

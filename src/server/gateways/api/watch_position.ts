@@ -8,7 +8,7 @@
  * @module
  */
 import type { Index } from "../../../base/types.ts";
-import type { KvChange, KvChanges } from "../../../core/wire/messages/kv_messages.ts";
+import type { KvChange, KvChanges } from "../../../wire/key_value/kv_messages.ts";
 import type { BodyPart } from "../http/calls.ts";
 import { entryJson } from "./json_forms.ts";
 import { jsonParts } from "./lazy_json.ts";

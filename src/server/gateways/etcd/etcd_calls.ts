@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type CallReadings, DurationHistogram } from "../../../core/observability/node_readings.ts";
+import { type CallReadings, DurationHistogram } from "../../../core/driver/node_readings.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_type.ts";
+import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 import type { Tally } from "../http/calls.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { ShutdownSignal } from "./stopping.ts";

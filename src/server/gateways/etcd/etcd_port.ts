@@ -17,7 +17,7 @@
  */
 import { hostOf, isLoopbackHost } from "../../../base/address.ts";
 import { assert } from "../../../base/assert.ts";
-import type { CallReadings } from "../../../core/observability/node_readings.ts";
+import type { CallReadings } from "../../../core/driver/node_readings.ts";
 import type { ByteStream, Listener, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Gateway, ServingNode } from "../../node/gateway.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { BytesOrText } from "../../../base/types.ts";
-import type { LimitReports } from "../../../core/observability/limit_reports.ts";
+import type { LimitReports } from "../../../core/driver/limit_reports.ts";
 import type { ByteStreamHandler, Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";
 import type { LargeRequests } from "../../node/port/large_requests.ts";
 

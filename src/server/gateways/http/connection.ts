@@ -14,8 +14,8 @@ import {
   NetworkError,
   type TimerHandle,
 } from "../../../base/runtime/runtime.ts";
-import { expiryReason } from "../../../core/transport/certificate_expiry.ts";
-import { onDistrust } from "../../../core/transport/trusted_connections.ts";
+import { expiryReason } from "../../../wire/security/certificate_expiry.ts";
+import { onDistrust } from "../../../wire/security/trusted_connections.ts";
 import type { HttpOptions, HttpProtocol } from "./calls.ts";
 import { Http1Connection } from "./http1/http1_connection.ts";
 import { PREFACE } from "./http2/frames.ts";

@@ -5,7 +5,7 @@
  */
 import { toBytes } from "../../../base/checks.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
-import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
+import { ByteBuilder } from "../../../wire/format/byte_builder.ts";
 import type { GrpcListener, ResponseBody } from "./calls.ts";
 
 const NO_BYTES = new Uint8Array(0);

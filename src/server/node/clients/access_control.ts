@@ -17,7 +17,7 @@ import {
   grantSqlFix,
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
-} from "../../../base/security_advice.ts";
+} from "../../../base/advice/security_advice.ts";
 import {
   DeniedError,
   NoQuorumError,
@@ -25,13 +25,13 @@ import {
   type RaftError,
   SessionExpiredError,
 } from "../../../base/errors.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { Clock, PeerCertificate } from "../../../base/runtime/runtime.ts";
 import {
   isSessionCommand,
   isSessionControl,
   readSessionCommandId,
-} from "../../../core/state_machine/exactly_once/command_id.ts";
+} from "../../../wire/messages/command_id.ts";
 import { ownerIdFor, withOwner } from "../../../core/state_machine/exactly_once/session_owner.ts";
 import type {
   MachineAccess,
@@ -39,8 +39,8 @@ import type {
   Missing,
 } from "../../../core/state_machine/machine_access.ts";
 import type { Address, Index, MemberChange, NodeId } from "../../../base/types.ts";
-import type { Caller, Hello, Role } from "../../../core/wire/messages/hello.ts";
-import { decodeLiveMessage } from "../../../core/wire/messages/live_query_messages.ts";
+import type { Caller, Hello, Role } from "../../../wire/messages/hello.ts";
+import { decodeLiveMessage } from "../../../wire/messages/live_query_messages.ts";
 import type { Rank } from "../port/connection_rank.ts";
 import {
   type AccessFacts,

@@ -7,9 +7,9 @@
  */
 import { unreachable } from "../../../base/assert.ts";
 import type { MachineAuthorizer, Missing } from "../../../core/state_machine/machine_access.ts";
-import type { ClientRequest } from "../../../core/wire/messages/client_messages.ts";
-import type { Role } from "../../../core/wire/messages/hello.ts";
-import { isOperatorCall } from "../../../core/wire/messages/operator_call.ts";
+import type { ClientRequest } from "../../../wire/messages/client_messages.ts";
+import type { Role } from "../../../wire/messages/hello.ts";
+import { isOperatorCall } from "../../../wire/messages/operator_call.ts";
 
 /** The requests of the protocol, and the parts of them that need their own check. */
 export type RequestKind =

@@ -10,16 +10,16 @@
 import { RaftError } from "../../../base/errors.ts";
 import type { RevocationChange } from "../../../base/types.ts";
 import type { ProposalSink } from "../../../core/driver/requests/requests.ts";
-import type { LogFields, Logger } from "../../../core/observability/logger.ts";
-import { isSessionControl } from "../../../core/state_machine/exactly_once/command_id.ts";
+import type { LogFields, Logger } from "../../../base/logger.ts";
+import { isSessionControl } from "../../../wire/messages/command_id.ts";
 import type {
   AdministrativeCommand,
   MachineAccess,
 } from "../../../core/state_machine/machine_access.ts";
-import type { Caller } from "../../../core/wire/messages/hello.ts";
-import { decodeKvResult, tryDecode } from "../../../core/wire/messages/kv_codec.ts";
-import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
-import { decodeOperatorCall, READ_ACTIONS } from "../../../core/wire/messages/operator_call.ts";
+import type { Caller } from "../../../wire/messages/hello.ts";
+import { decodeKvResult, tryDecode } from "../../../wire/key_value/kv_codec.ts";
+import type { KvAccessRule } from "../../../wire/key_value/kv_messages.ts";
+import { decodeOperatorCall, READ_ACTIONS } from "../../../wire/messages/operator_call.ts";
 import type { LeaderRequests } from "./forwarder.ts";
 
 export interface AuditedClient {

@@ -27,7 +27,7 @@ import type {
   ReadEntriesResponse,
   ReadSnapshotRequest,
   ReadSnapshotResponse,
-} from "../../../core/wire/messages/client_messages.ts";
+} from "../../../wire/messages/client_messages.ts";
 import { snapshotError } from "./error_code.ts";
 
 type BackupNode = Pick<Requests, "nodeId" | "logTimeMs" | "openSnapshot" | "openRecording">;

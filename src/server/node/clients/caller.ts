@@ -6,9 +6,9 @@
  * @module
  */
 import type { PeerCertificate } from "../../../base/runtime/runtime.ts";
-import { dialerProblem, nodeNamedBy } from "../../../core/transport/node_identity.ts";
+import { dialerProblem, nodeNamedBy } from "../../../wire/security/node_identity.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
-import type { Caller, Role } from "../../../core/wire/messages/hello.ts";
+import type { Caller, Role } from "../../../wire/messages/hello.ts";
 
 /** In order of precedence. */
 const ROLES: readonly Role[] = ["operator", "writer", "reader"];

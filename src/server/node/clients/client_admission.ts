@@ -14,12 +14,12 @@
 import { DeniedError, NoQuorumError, type RaftError } from "../../../base/errors.ts";
 import type { PeerCertificate } from "../../../base/runtime/runtime.ts";
 import type { Member } from "../../../base/types.ts";
-import { nodeNamedBy } from "../../../core/transport/node_identity.ts";
+import { nodeNamedBy } from "../../../wire/security/node_identity.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Members } from "../cluster/members.ts";
 import type { RevocationSync } from "./revocation_sync.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { clusterCertificateFix } from "../revocation_advice.ts";
+import { clusterCertificateFix } from "../advice/revocation_advice.ts";
 import { isIssuedToNode, isNodeCertificate } from "./caller.ts";
 import { ExpiringClients } from "./expiring_clients.ts";
 

@@ -8,7 +8,7 @@
 import { admitDirectRead, type RequestOptions, sendCall } from "../../../client/proposer.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
-import type { LateReadListener } from "../../../core/wire/messages/hello.ts";
+import type { LateReadListener } from "../../../wire/messages/hello.ts";
 import { EMBEDDED_ADDRESS } from "./embedded_client.ts";
 import { readOrForward } from "./read_or_forward.ts";
 

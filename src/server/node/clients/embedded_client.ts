@@ -16,8 +16,8 @@ import type {
   Runtime,
 } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
-import { FrameDecoder } from "../../../core/wire/format/frame.ts";
-import { decodeHelloFrame } from "../../../core/wire/messages/hello_codec.ts";
+import { FrameDecoder } from "../../../wire/format/frame.ts";
+import { decodeHelloFrame } from "../../../wire/messages/hello_codec.ts";
 import { ClientService, type ServedNode } from "./client_service.ts";
 import { VersionedClient, type VersionedNode } from "./versioned_client.ts";
 

@@ -15,7 +15,7 @@ import {
 import { NoInodesError } from "../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { ErrorCode } from "../../../core/wire/messages/client_messages.ts";
+import type { ErrorCode } from "../../../wire/messages/client_messages.ts";
 
 const ERROR_CODES: ReadonlyMap<string, ErrorCode> = new Map([
   ["not_leader", "notLeader"],

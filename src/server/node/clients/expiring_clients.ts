@@ -10,7 +10,7 @@ import {
   formatTimeLeft,
   formatUtcDate,
   isRenewalDue,
-} from "../../../core/transport/certificate_expiry.ts";
+} from "../../../wire/security/certificate_expiry.ts";
 import { isIssuedToNode } from "./caller.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;

@@ -7,14 +7,14 @@
  */
 import { getUint32, getUint64 } from "../../../base/bytes.ts";
 import { ProtocolError } from "../../../base/errors.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import {
   CHECKSUM_OFFSET,
   FRAME_HEADER_BYTES,
   type FrameDecoder,
-} from "../../../core/wire/format/frame.ts";
-import { ID_OFFSET } from "../../../core/wire/format/hot_frame.ts";
+} from "../../../wire/format/frame.ts";
+import { ID_OFFSET } from "../../../wire/format/hot_frame.ts";
 import type { LargeRequest, LargeRequests } from "../port/large_requests.ts";
 
 /** A client sends a rejected request again at once, so a delayed rejection limits it to this rate. */

@@ -10,14 +10,11 @@
 import { getUint32 } from "../../../base/bytes.ts";
 import { APPEND_BYTES_MAX } from "../../../base/limits.ts";
 import { EntryKind, type Index } from "../../../base/types.ts";
-import {
-  COMMAND_ID_BYTES,
-  isSessionControl,
-} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES, isSessionControl } from "../../../wire/messages/command_id.ts";
 import type { MachineAccess } from "../../../core/state_machine/machine_access.ts";
 import type { Log, RecordBatch } from "../../../core/storage/log/log.ts";
 import { RECORD_HEADER_BYTES, recordEnd, recordKind } from "../../../core/storage/log/record.ts";
-import type { KvAccessResult } from "../../../core/wire/messages/kv_messages.ts";
+import type { KvAccessResult } from "../../../wire/key_value/kv_messages.ts";
 
 interface Change {
   readonly index: Index;

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { LateReadListener } from "../../../core/wire/messages/hello.ts";
+import type { LateReadListener } from "../../../wire/messages/hello.ts";
 
 interface Attempts {
   /** Returns or resolves with null if the leader must run the call. */

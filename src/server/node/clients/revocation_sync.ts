@@ -9,12 +9,12 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { errorMessage, RaftError } from "../../../base/errors.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { REVOCATION_FORMAT, type RevocationChange } from "../../../base/types.ts";
 import type { RaftStatus, Requests } from "../../../core/driver/requests/requests.ts";
-import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
+import { revocationDigest } from "../../../wire/security/revocation_digest.ts";
 import { errorCodeOf } from "./error_code.ts";
 import { ForwardedError, Forwarder } from "./forwarder.ts";
 import type { Dependencies } from "../dependencies.ts";

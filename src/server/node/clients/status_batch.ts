@@ -9,8 +9,8 @@
  */
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
-import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
-import { writeClientMessage } from "../../../core/wire/messages/client_codec.ts";
+import { ByteBuilder } from "../../../wire/format/byte_builder.ts";
+import { writeClientMessage } from "../../../wire/messages/client_codec.ts";
 
 /** With fewer connections, a batch would rarely have a second request. */
 export const STATUS_BATCH_CONNECTIONS_MIN = 100;

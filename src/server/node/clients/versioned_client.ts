@@ -22,9 +22,9 @@ import { versionError } from "../../../core/driver/requests/admission.ts";
 import { NoQuorumError, type RaftError, type RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
-import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES } from "../../../wire/messages/command_id.ts";
 import type { MachineVersion } from "../../../base/types.ts";
-import type { WaitLimiter } from "../wait_limiter.ts";
+import type { WaitLimiter } from "./wait_limiter.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 /** Placeholder for a command id that the client has not generated yet. */

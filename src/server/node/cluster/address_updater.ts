@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { markAsRemoteText } from "../../../base/wire_advice.ts";
+import { markAsRemoteText } from "../../../base/advice/wire_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import {
@@ -21,9 +21,9 @@ import {
   ProtocolError,
   RefusedError,
 } from "../../../base/errors.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
-import { isOwnAddress, probeNode } from "../probe_node.ts";
+import { isOwnAddress, probeNode } from "./probe_node.ts";
 import type { Members } from "./members.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";

@@ -14,11 +14,11 @@
  * @module
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
-import type { Hello } from "../../../core/wire/messages/hello.ts";
-import { isOwnAddress, tryStatus } from "../probe_node.ts";
+import type { StatusResponse } from "../../../wire/messages/client_messages.ts";
+import type { Hello } from "../../../wire/messages/hello.ts";
+import { isOwnAddress, tryStatus } from "./probe_node.ts";
 import type { Members } from "./members.ts";
 import type { Dependencies } from "../dependencies.ts";
 

@@ -15,7 +15,7 @@
  * @module
  */
 import { cliText, libraryText, type Words } from "../../../base/advice.ts";
-import { suggestNodeId } from "../../../base/join_advice.ts";
+import { suggestNodeId } from "../../../base/advice/join_advice.ts";
 import {
   FORMER_CLUSTER_FIX,
   type JoinAdvice,
@@ -24,19 +24,19 @@ import {
   switchClusterFix,
   twoClusters,
   untrustedPeerMessage,
-} from "../membership_advice.ts";
+} from "../advice/membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { SEED_CACHE_MS, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../../base/types.ts";
-import type { HelloReply } from "../../../core/wire/messages/hello.ts";
+import type { HelloReply } from "../../../wire/messages/hello.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
+import { prefixedNote } from "../../../wire/messages/status_notes.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Members } from "./members.ts";
 import { conflictingMemberOf, emptyStartSettings } from "./new_start.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { anyCluster, probeNode, tryStatus } from "../probe_node.ts";
+import { anyCluster, probeNode, tryStatus } from "./probe_node.ts";
 import type { PeerAddresses } from "./peer_addresses.ts";
 
 /** A response from another cluster at a configured address. */

@@ -14,10 +14,10 @@
 import { splitAddress } from "../../../base/address.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
-import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
-import { isFromWitness } from "../../../core/wire/messages/node_status.ts";
+import type { Hello, HelloReply } from "../../../wire/messages/hello.ts";
+import { isFromWitness } from "../../../wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
@@ -25,7 +25,7 @@ import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import type { RevisionFloor } from "./revision_floor.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
+import { anyCluster, tryHandshake, tryStatus } from "./probe_node.ts";
 
 /**
  * A link to another cluster expires after this time. An active link is renewed every few seconds.

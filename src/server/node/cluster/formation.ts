@@ -23,7 +23,7 @@
 import { assert } from "../../../base/assert.ts";
 import { newestAcceptedVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
 import type { LogContents } from "../../../core/driver/log_contents.ts";
-import { needsStamp, newStamp } from "../../../core/driver/requests/stamper.ts";
+import { needsStamp, newStamp } from "../../../core/driver/typed/stamper.ts";
 import { encodeEntry } from "../../../core/storage/log/record.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
 import {
@@ -39,7 +39,7 @@ import {
   type Stamp,
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
-import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { encodeConfiguration } from "../../../wire/messages/storage_codec.ts";
 import { minFormatForKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";

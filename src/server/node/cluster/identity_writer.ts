@@ -7,7 +7,7 @@
 import { ShutdownError } from "../../../base/errors.ts";
 import { SPACE_RETRY_MS } from "../../../base/limits.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
-import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import type { Dependencies } from "../dependencies.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 

@@ -9,7 +9,7 @@ import {
   NEWER_MACHINE_FIX,
   olderRulesFix,
   otherKindFix,
-} from "../../../core/state_machine/state_machine_advice.ts";
+} from "../../../base/advice/state_machine_advice.ts";
 import type { MembershipRequest } from "../../../core/driver/requests/requests.ts";
 import { RefusedError } from "../../../base/errors.ts";
 import { describeVersions } from "../../../core/state_machine/versioned_state_machine.ts";
@@ -19,7 +19,7 @@ import {
   machineVersionOf,
   ONE_MACHINE_VERSION,
 } from "../../../base/types.ts";
-import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
+import type { MachineStatus } from "../../../wire/messages/node_status.ts";
 import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import { isOtherKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";

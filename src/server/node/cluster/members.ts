@@ -10,9 +10,9 @@
  * @module
  */
 import { splitAddress } from "../../../base/address.ts";
-import { certificateFix } from "../../../base/security_advice.ts";
+import { certificateFix } from "../../../base/advice/security_advice.ts";
 import { minFormatForKind } from "../../startup/decide_kind.ts";
-import { movedFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
+import { movedFix, WRONG_CLUSTER_FIX } from "../advice/membership_advice.ts";
 import type { MembershipView } from "../../../core/consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
@@ -32,9 +32,9 @@ import {
   type Removal,
   removalCause,
 } from "../../../base/types.ts";
-import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
+import type { Hello, HelloReply } from "../../../wire/messages/hello.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { EarlierCluster, Identity } from "../../../wire/messages/storage_codec.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { outdatedReleaseMessage, type ViewState } from "./hello_policy.ts";
 import type { Formation } from "./formation.ts";

@@ -12,20 +12,20 @@ import {
   idInUseFix,
   idInUseMessage,
   suggestNodeId,
-} from "../../../base/join_advice.ts";
+} from "../../../base/advice/join_advice.ts";
 import {
   lostDirectoryFix,
   noQuorumToReplaceFix,
   withRoleFlags,
   WRONG_CLUSTER_FIX,
-} from "../membership_advice.ts";
+} from "../advice/membership_advice.ts";
 import { majority } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { FREE_PATH_TRIES_MAX } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
-import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
-import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
+import type { StatusMember } from "../../../wire/messages/node_status.ts";
+import { anyCluster, tryHandshake, tryStatus } from "./probe_node.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 type Deps = Dependencies<"runtime" | "options" | "directory" | "port" | "ownAddress">;

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { removedFix, withRoleFlags, wrongBootstrapFix } from "../membership_advice.ts";
+import { removedFix, withRoleFlags, wrongBootstrapFix } from "../advice/membership_advice.ts";
 import { DeniedError, type RaftErrorOptions } from "../../../base/errors.ts";
 import type { Removal } from "../../../base/types.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
-import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { EarlierCluster, Identity } from "../../../wire/messages/storage_codec.ts";
 import { retiredFix, retiredText } from "../../../client/administration/fork_advice.ts";
 
 /** Thrown if the node is no longer a member of its cluster. */

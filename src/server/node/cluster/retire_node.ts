@@ -7,7 +7,7 @@
 import { RefusedError } from "../../../base/errors.ts";
 import { RETIRE_BACKUPS_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import type { RetireRequest, RetireResponse } from "../../../core/wire/messages/client_messages.ts";
+import type { RetireRequest, RetireResponse } from "../../../wire/messages/client_messages.ts";
 import type { NodeBackups } from "../options/node_wiring.ts";
 import type { Members } from "./members.ts";
 import { removedError } from "./removed_error.ts";

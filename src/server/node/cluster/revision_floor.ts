@@ -14,7 +14,7 @@ import type { RaftClient } from "../../../client/raft_client.ts";
 import { INDEX_LEAP, REVISION_ABOVE_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
-import { encodeKvCommand } from "../../../core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../wire/key_value/kv_codec.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { IdentityWriter } from "./identity_writer.ts";

@@ -17,11 +17,11 @@ import {
 } from "../../../base/types.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import type { MembershipOutcome } from "../../../core/driver/requests/requests.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
-import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../core/transport/node_identity.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
+import { HOST_NAME_PREFIX, nodeNamedBy } from "../../../wire/security/node_identity.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { probeNode } from "../probe_node.ts";
-import { removeMemberFix } from "../revocation_advice.ts";
+import { probeNode } from "./probe_node.ts";
+import { removeMemberFix } from "../advice/revocation_advice.ts";
 import type { Members } from "./members.ts";
 import { planRevocations } from "./revocation_plan.ts";
 

@@ -11,8 +11,8 @@
 import { InvalidRequestError, RefusedError } from "../../../base/errors.ts";
 import { REVOCATIONS_BYTES_MAX } from "../../../base/limits.ts";
 import type { Member, Revocation, RevocationChange } from "../../../base/types.ts";
-import { parseCredentialId, REVOKED_FILE } from "../../../core/transport/revocation_list.ts";
-import { SHORTEN_LIST_FIX } from "../revocation_advice.ts";
+import { parseCredentialId, REVOKED_FILE } from "../../../wire/security/revocation_list.ts";
+import { SHORTEN_LIST_FIX } from "../advice/revocation_advice.ts";
 
 /** The X.509 length limit for a common name. */
 const NAME_CHARACTERS_MAX = 64;

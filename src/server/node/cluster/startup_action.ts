@@ -9,11 +9,11 @@ import { decideStartup } from "../../startup/decide_startup.ts";
 import { classifyReply } from "../../startup/probe_result.ts";
 import type { StartupDecision } from "../../startup/startup_decision.ts";
 import { emptyBootstrapState, type Probe } from "../../startup/startup_facts.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Address } from "../../../base/types.ts";
-import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
-import { probeNode, statusRequest } from "../probe_node.ts";
+import { probeNode, statusRequest } from "./probe_node.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 type Deps = Dependencies<"runtime" | "directory" | "signal" | "ownAddress">;

@@ -23,17 +23,17 @@
  *
  * @module
  */
-import { certificateFix } from "../../../base/security_advice.ts";
+import { certificateFix } from "../../../base/advice/security_advice.ts";
 import {
   joinSuccessorFix,
   lostDirectoryFix,
   withRoleFlags,
   WRONG_CLUSTER_FIX,
-} from "../membership_advice.ts";
+} from "../advice/membership_advice.ts";
 import { hasQuorum } from "../../../core/consensus/quorum.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import type { ClusterId, Configuration, NodeId } from "../../../base/types.ts";
-import type { HelloRefusal, HelloReply } from "../../../core/wire/messages/hello.ts";
+import type { HelloRefusal, HelloReply } from "../../../wire/messages/hello.ts";
 import { abandonedWitnessText } from "../../../client/administration/fork_advice.ts";
 import { RemovedError } from "./removed_error.ts";
 import type { Dependencies } from "../dependencies.ts";

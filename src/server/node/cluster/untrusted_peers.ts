@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { certificateFix, SAME_SECRET_FIX } from "../../../base/security_advice.ts";
+import { certificateFix, SAME_SECRET_FIX } from "../../../base/advice/security_advice.ts";
 import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isValidityCode } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";

@@ -10,7 +10,7 @@ import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { ignoredFormatHoldAdvice, ignoredVersionHoldAdvice } from "./hold_advice.ts";
-import type { LogFields } from "../../../core/observability/logger.ts";
+import type { LogFields } from "../../../base/logger.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import type { NodeOptions } from "../options/node_options.ts";

@@ -9,7 +9,7 @@
 import { type LeaderPriority, outranks, type Term } from "../../../base/types.ts";
 import type { RaftStatus, TransferResult } from "../../../core/driver/requests/requests.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import type { Candidacy } from "../../../core/wire/messages/peer_hot_codec.ts";
+import type { Candidacy } from "../../../core/transport/peer_hot_codec.ts";
 import type { Dependencies } from "../dependencies.ts";
 import { pausesEffects } from "../options/derived_options.ts";
 import { type DeclineReason, declineText } from "./priority_advice.ts";

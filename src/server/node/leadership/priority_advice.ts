@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { formatDuration } from "../../../core/config/units.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import type { Unfitness } from "./target_fitness.ts";
 
 export type DeclineReason = "stopping" | "effects_paused" | "request" | "failure";

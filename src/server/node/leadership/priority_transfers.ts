@@ -11,7 +11,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
-import type { LeaderRunner } from "../leader_runner.ts";
+import type { LeaderRunner } from "../store_services/leader_runner.ts";
 import type { LeaderPriorities } from "./leader_priorities.ts";
 import type { OwnCandidacy } from "./own_candidacy.ts";
 import { type LeaderObstacle, obstacleText, waitText } from "./priority_advice.ts";

@@ -6,13 +6,13 @@
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, LeaderPriority, NodeId } from "../../../base/types.ts";
 import type { NodeSettings } from "../../../core/driver/driver_options.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { HardStateStore } from "../../../core/storage/directory/hard_state_store.ts";
 import type { Log } from "../../../core/storage/log/log.ts";
 import type { ObjectStore } from "../../../core/storage/snapshots/object_store.ts";
-import type { TlsSource } from "../../../core/transport/credentials.ts";
+import type { TlsSource } from "../../../wire/security/credentials.ts";
 import type { ConnectionBounds } from "../port/connection_limits.ts";
 import type { NodeWiring } from "./node_wiring.ts";
 

@@ -4,9 +4,9 @@
  * @module
  */
 import type { Words } from "../../../base/advice.ts";
-import { NEW_SERVER_FIX } from "../../../base/server_advice.ts";
+import { NEW_SERVER_FIX } from "../../../base/advice/server_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { ClonePair } from "../../../core/wire/messages/hello.ts";
+import type { ClonePair } from "../../../wire/messages/hello.ts";
 
 export function cloneAlarmText(nodeId: NodeId, pair: ClonePair): string {
   const { survivorAddress, cloneAddress } = pair;

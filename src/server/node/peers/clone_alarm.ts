@@ -5,7 +5,7 @@
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
-import type { ClonePair } from "../../../core/wire/messages/hello.ts";
+import type { ClonePair } from "../../../wire/messages/hello.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
 import type { Dependencies } from "../dependencies.ts";

@@ -11,7 +11,7 @@ import { DeniedError } from "../../../base/errors.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import { createMarkerFile } from "../../../core/storage/directory/directory_steps.ts";
-import type { ClonePair } from "../../../core/wire/messages/hello.ts";
+import type { ClonePair } from "../../../wire/messages/hello.ts";
 import { cloneFix } from "./clone_advice.ts";
 
 type Directory = Pick<DataDirectory, "identity" | "path">;

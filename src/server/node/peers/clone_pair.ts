@@ -21,7 +21,7 @@
  */
 import type { Address, Index, NodeId, Term } from "../../../base/types.ts";
 import type { Consensus } from "../../../core/consensus/consensus.ts";
-import type { ClonePair, LogState } from "../../../core/wire/messages/hello.ts";
+import type { ClonePair, LogState } from "../../../wire/messages/hello.ts";
 
 export interface SeenProcess {
   readonly id: string;

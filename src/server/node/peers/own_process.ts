@@ -6,7 +6,7 @@
  */
 import { pause } from "../../../base/runtime/pause.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type {
   ClonePair,
@@ -14,8 +14,8 @@ import type {
   HelloReply,
   LogState,
   NodeProcess,
-} from "../../../core/wire/messages/hello.ts";
-import { tryHandshake } from "../probe_node.ts";
+} from "../../../wire/messages/hello.ts";
+import { tryHandshake } from "../cluster/probe_node.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
 import { ClonedNodeError, markAsClone, type Survivor } from "./clone_mark.ts";
 import { confirmPair, otherInPair, proposePair, remember } from "./clone_pair.ts";

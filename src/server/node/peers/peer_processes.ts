@@ -13,14 +13,14 @@
 import { DeniedError } from "../../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { InstanceId, NodeId } from "../../../base/types.ts";
-import type { ClonePair, Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
+import type { ClonePair, Hello, HelloReply } from "../../../wire/messages/hello.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
 import { confirmPair, otherInPair, proposePair, remember, type SeenProcess } from "./clone_pair.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { tryHandshake } from "../probe_node.ts";
+import { tryHandshake } from "../cluster/probe_node.ts";
 
 /** Shorter than the peer's handshake timeout, so that a delayed reply still arrives in time. */
 const WAIT_MS_MAX = HANDSHAKE_TIMEOUT_MS / 2;

@@ -10,8 +10,8 @@ import type { AppendEntriesRequest } from "../../../core/consensus/messages.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { verifiedMessage } from "../../../core/driver/message_intake.ts";
 import { HelloRefusedError } from "../../../core/transport/peer_connection.ts";
-import { DurationHistogram, type PeerReadings } from "../../../core/observability/node_readings.ts";
-import { clusterProblem, dialerProblem } from "../../../core/transport/node_identity.ts";
+import { DurationHistogram, type PeerReadings } from "../../../core/driver/node_readings.ts";
+import { clusterProblem, dialerProblem } from "../../../wire/security/node_identity.ts";
 import type {
   InboundConnection,
   PeerCounts,
@@ -23,9 +23,9 @@ import {
   type HelloReply,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
-} from "../../../core/wire/messages/hello.ts";
-import type { PeerFrame, RulesNotice } from "../../../core/wire/messages/peer_codec.ts";
-import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
+} from "../../../wire/messages/hello.ts";
+import type { PeerFrame, RulesNotice } from "../../../core/transport/peer_codec.ts";
+import { describeReceiveFailure } from "../../../wire/connection/receive_failure.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import type { Members } from "../cluster/members.ts";
 import type { BootstrapGuard } from "../cluster/bootstrap_guard.ts";

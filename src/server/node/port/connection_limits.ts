@@ -31,8 +31,8 @@ import {
   RESERVED_FILES_MIN,
   RESERVED_FILES_SHARE,
 } from "../../../base/limits.ts";
-import type { LimitReports } from "../../../core/observability/limit_reports.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { LimitReports } from "../../../core/driver/limit_reports.ts";
+import type { Logger } from "../../../base/logger.ts";
 import { type MemoryBudgets, NO_BUDGETS } from "../../../base/runtime/memory_budgets.ts";
 import type { ByteStream } from "../../../base/runtime/runtime.ts";
 import { type Rank, RANKS } from "./connection_rank.ts";

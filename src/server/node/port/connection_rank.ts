@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Hello } from "../../../core/wire/messages/hello.ts";
+import type { Hello } from "../../../wire/messages/hello.ts";
 
 /**
  * From the lowest priority to the highest. A `forwarder` carries the writes of another node's

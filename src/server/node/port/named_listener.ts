@@ -23,9 +23,9 @@ import {
   joinAddress,
 } from "../../../base/address.ts";
 import { errorMessage } from "../../../base/errors.ts";
-import { hostNameFix } from "../membership_advice.ts";
+import { hostNameFix } from "../advice/membership_advice.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import {
   type Clock,
   NetworkError,

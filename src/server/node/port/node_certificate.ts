@@ -11,12 +11,12 @@ import {
   certificateDatesFix,
   certificateFix,
   certificateRenewalFix,
-} from "../../../base/security_advice.ts";
+} from "../../../base/advice/security_advice.ts";
 import { hostOf, splitAddress } from "../../../base/address.ts";
 import { DeniedError, errorMessage } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
-import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
+import type { Logger } from "../../../base/logger.ts";
+import type { CertificateReadings } from "../../../core/driver/node_readings.ts";
 import { deriveRuntime } from "../../../base/runtime/derive_runtime.ts";
 import type { Clock, Runtime, TlsFacts, TlsOptions } from "../../../base/runtime/runtime.ts";
 import {
@@ -24,22 +24,22 @@ import {
   formatUtcDate,
   isRenewalDue,
   validityProblem,
-} from "../../../core/transport/certificate_expiry.ts";
+} from "../../../wire/security/certificate_expiry.ts";
 import {
   type CertificateFault,
   certificateFaults,
-} from "../../../core/transport/certificate_rules.ts";
-import { Credentials, hasSecret, type TlsSource } from "../../../core/transport/credentials.ts";
-import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
-import { revocationDigest } from "../../../core/transport/revocation_digest.ts";
-import { RevocationListError } from "../../../core/transport/revocation_list.ts";
-import { securedNetwork } from "../../../core/transport/secured_network.ts";
-import { trialHandshakeProblem } from "../../../core/transport/trial_handshake.ts";
+} from "../../../wire/security/certificate_rules.ts";
+import { Credentials, hasSecret, type TlsSource } from "../../../wire/security/credentials.ts";
+import { hostNamedBy, hostProblem, nameProblem } from "../../../wire/security/node_identity.ts";
+import { revocationDigest } from "../../../wire/security/revocation_digest.ts";
+import { RevocationListError } from "../../../wire/security/revocation_list.ts";
+import { securedNetwork } from "../../../wire/security/secured_network.ts";
+import { trialHandshakeProblem } from "../../../wire/security/trial_handshake.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
-import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import type { NodeStatus } from "../../../wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { TLS_REVOKED_FILE } from "../../../core/storage/directory/tls_settings_file.ts";
-import { TaskScope } from "../task_scope.ts";
+import { TaskScope } from "../../../base/runtime/task_scope.ts";
 import { serverIssuer } from "./server_issuer.ts";
 
 export interface NodeCertificateOptions {

@@ -6,7 +6,7 @@
  */
 import { withoutFinalDot } from "../../../base/address.ts";
 import type { Routes } from "../../../base/runtime/runtime.ts";
-import type { ServerIssuer } from "../../../core/transport/secret_reader.ts";
+import type { ServerIssuer } from "../../../wire/security/secret_reader.ts";
 
 const WILDCARDS: readonly string[] = ["0.0.0.0", "::"];
 
@@ -30,7 +30,7 @@ export function serverIssuer(
       return [...new Set(listed)];
     },
     async issue(secret, listed) {
-      const { issueNodeCredentials } = await import("../../../core/x509/secret_issuer.ts");
+      const { issueNodeCredentials } = await import("../../x509/secret_issuer.ts");
       return await issueNodeCredentials(secret, listed);
     },
   };

@@ -14,10 +14,10 @@
 import { InvalidRequestError } from "../../../base/errors.ts";
 import type { ByteStream, Runtime } from "../../../base/runtime/runtime.ts";
 import { readIdentity } from "../../../core/storage/directory/identity_file.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { InboundConnection } from "../../../core/transport/transport.ts";
 import type { Address } from "../../../base/types.ts";
-import { type Hello, type HelloReply, refuseHello } from "../../../core/wire/messages/hello.ts";
+import { type Hello, type HelloReply, refuseHello } from "../../../wire/messages/hello.ts";
 import type { NodeAddresses } from "./named_listener.ts";
 import { Port, type PortOptions } from "./port.ts";
 

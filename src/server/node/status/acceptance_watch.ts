@@ -14,7 +14,7 @@ import { RefusedError } from "../../../base/errors.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { allServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import type { ConnectionAcceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
+import type { ConnectionAcceptance } from "../../../core/transport/peer_hot_codec.ts";
 import { fitTargets } from "../leadership/target_fitness.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";

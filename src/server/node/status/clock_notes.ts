@@ -4,7 +4,7 @@
  * @module
  */
 import { CLOCK_SKEW_MS_MAX } from "../../../base/limits.ts";
-import { formatDuration } from "../../../core/config/units.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 

@@ -10,10 +10,10 @@
 import type { Note } from "../../../base/note_codes.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
 import type { Members } from "../cluster/members.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { probeNode } from "../probe_node.ts";
+import { probeNode } from "../cluster/probe_node.ts";
 
 /** The interval at which a failed handshake is repeated, because the peer may get new files. */
 const RETRY_MS = 2_000;

@@ -5,7 +5,7 @@
  */
 import { machineVersionOf } from "../../../base/types.ts";
 import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
-import type { Journal } from "../../../core/observability/journal.ts";
+import type { Journal } from "../../observability/journal.ts";
 import type { Consensus } from "../../../core/consensus/consensus.ts";
 
 export class MembershipEvents {

@@ -10,7 +10,7 @@
  */
 import type { MachineEdits } from "../../../core/state_machine/machine_edits.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { MISMATCH_FIX } from "../development_advice.ts";
+import { MISMATCH_FIX } from "../advice/development_advice.ts";
 import type { StatusSource } from "./raft_status.ts";
 
 const NAMES_SHOWN_MAX = 10;

@@ -10,7 +10,7 @@
  */
 import { checkEnum, invalidArgument } from "../../../base/checks.ts";
 import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import {
@@ -21,7 +21,7 @@ import {
   knownLeader,
   type StatusMember,
   type WireStatus,
-} from "../../../core/wire/messages/node_status.ts";
+} from "../../../wire/messages/node_status.ts";
 
 /** Emitted when the leader changes or becomes unknown. */
 export class LeaderEvent extends Event {

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { describeQuotaUsage, quotaNote } from "../../../core/state_machine/state_machine_advice.ts";
+import { describeQuotaUsage, quotaNote } from "../../../base/advice/state_machine_advice.ts";
 import type { Fullness } from "../../../stores/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { Note } from "../../../base/note_codes.ts";

@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { secretFileIn } from "../../../base/tls_advice.ts";
+import { secretFileIn } from "../../../base/advice/tls_advice.ts";
 import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
-import type { RaftReadings } from "../../../core/observability/node_readings.ts";
+import type { RaftReadings } from "../../../core/driver/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
+import type { StatusMember } from "../../../wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
-import { noteFields } from "../../../core/wire/messages/status_notes.ts";
+import { noteFields } from "../../../wire/messages/status_notes.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";

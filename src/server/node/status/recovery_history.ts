@@ -12,9 +12,9 @@ import { splitAddress } from "../../../base/address.ts";
 import { RETIRE_NOTICE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../../base/types.ts";
-import type { BlackBox } from "../../../core/black_box/black_box.ts";
-import { helloOfClient } from "../../../core/transport/dial.ts";
-import { dialerProblem } from "../../../core/transport/node_identity.ts";
+import type { BlackBox } from "../../black_box/black_box.ts";
+import { helloOfClient } from "../../../wire/connection/dial.ts";
+import { dialerProblem } from "../../../wire/security/node_identity.ts";
 import type { InboundConnection } from "../../../core/transport/transport.ts";
 import {
   latestRecoveries,
@@ -23,7 +23,7 @@ import {
   recoveryText,
 } from "../../../base/recovery_record.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { anyCluster, tryHandshake, tryStatus } from "../probe_node.ts";
+import { anyCluster, tryHandshake, tryStatus } from "../cluster/probe_node.ts";
 import type { IdentityWriter } from "../cluster/identity_writer.ts";
 
 type Deps =

@@ -8,7 +8,7 @@ import { pause } from "../../../base/runtime/pause.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
-import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
+import type { NodeUsage } from "../../../wire/messages/node_activity.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 /** The minimum time between two measurements of the free disk space. */

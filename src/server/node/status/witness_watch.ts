@@ -14,11 +14,11 @@ import { assessFromNode } from "../../../client/health/verdict.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
-import { formatNodeIds } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/text/counted.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
-import type { PeerReadings } from "../../../core/observability/node_readings.ts";
+import type { PeerReadings } from "../../../core/driver/node_readings.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
-import { hasOneCopy, type WitnessStatus } from "../../../core/wire/messages/node_status.ts";
+import { hasOneCopy, type WitnessStatus } from "../../../wire/messages/node_status.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {

@@ -7,10 +7,7 @@ import { InvalidRequestError } from "../../../base/errors.ts";
 import { APPEND_BYTES_MAX, KIND_SAMPLE_COMMANDS } from "../../../base/limits.ts";
 import { APPLICATION_FORMAT, EntryKind, MachineKind } from "../../../base/types.ts";
 import { ByteSource } from "../../../core/state_machine/byte_source.ts";
-import {
-  COMMAND_ID_BYTES,
-  isSessionControl,
-} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES, isSessionControl } from "../../../wire/messages/command_id.ts";
 import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../../../core/state_machine/exactly_once/session_snapshot.ts";
@@ -22,7 +19,7 @@ import {
   kindOfSnapshot,
 } from "../options/machine_kind.ts";
 import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../core/state_machine/snapshot_frames.ts";
-import { describeKind, otherKindFix } from "../../../core/state_machine/state_machine_advice.ts";
+import { describeKind, otherKindFix } from "../../../base/advice/state_machine_advice.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { Log } from "../../../core/storage/log/log.ts";
 import { recordEnd, recordKind, recordPayload } from "../../../core/storage/log/record.ts";
@@ -36,7 +33,7 @@ import {
   kindOfCommands,
 } from "../../startup/decide_kind.ts";
 import type { NodeOptions } from "../options/node_options.ts";
-import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { decodeConfiguration } from "../../../wire/messages/storage_codec.ts";
 
 /**
  * Throws if the directory's record shows that it needs another kind of state machine. Call this

@@ -5,8 +5,8 @@
  * @module
  */
 import { errorMessage } from "../../../base/errors.ts";
-import { BlackBox, type BlackBoxOptions } from "../../../core/black_box/black_box.ts";
-import { readSavedFile } from "../../../core/black_box/box_file.ts";
+import { BlackBox, type BlackBoxOptions } from "../../black_box/black_box.ts";
+import { readSavedFile } from "../../black_box/box_file.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import type { Dependencies } from "../dependencies.ts";

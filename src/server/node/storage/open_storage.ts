@@ -5,7 +5,7 @@
  * @module
  */
 import { DAMAGED_DIRECTORY_FIX } from "../../../core/storage/storage_advice.ts";
-import { FORMATION_FIX, noFormation } from "../membership_advice.ts";
+import { FORMATION_FIX, noFormation } from "../advice/membership_advice.ts";
 import { checkMethods, checkObject } from "../../../base/checks.ts";
 import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
 import { type FileSystem, randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
@@ -37,12 +37,15 @@ import {
   MACHINE_VERSION_MIN,
   ONE_MACHINE_VERSION,
 } from "../../../base/types.ts";
-import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { decodeConfiguration } from "../../../wire/messages/storage_codec.ts";
 import { deriveClusterId } from "../../startup/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
 import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
-import { markDevelopmentDirectory, refuseDevelopmentDirectory } from "../development_mode.ts";
+import {
+  markDevelopmentDirectory,
+  refuseDevelopmentDirectory,
+} from "../options/development_mode.ts";
 import { checkNotClone } from "../peers/clone_mark.ts";
 import { formatMaxOf, timingOf, tlsFlagsOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";

@@ -14,7 +14,7 @@ import {
   deleteQuarantinedData,
   listQuarantined,
   type QuarantineFolder,
-} from "../../../core/storage/repair/quarantine.ts";
+} from "../../repair/quarantine.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { identityPath } from "../../../core/storage/directory/identity_file.ts";

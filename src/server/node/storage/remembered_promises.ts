@@ -18,7 +18,7 @@
  */
 import type { LogContents } from "../../../core/driver/log_contents.ts";
 import { PROMISE_MS_MAX } from "../../../base/limits.ts";
-import type { Logger } from "../../../core/observability/logger.ts";
+import type { Logger } from "../../../base/logger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { NodeId } from "../../../base/types.ts";

@@ -10,7 +10,7 @@ import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import { saveRevokedIds } from "../../../core/storage/directory/tls_settings_file.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { NodeCertificate } from "../port/node_certificate.ts";
-import { TaskScope } from "../task_scope.ts";
+import { TaskScope } from "../../../base/runtime/task_scope.ts";
 
 type Deps = Dependencies<"runtime" | "clock" | "logger" | "directory">;
 

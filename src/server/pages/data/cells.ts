@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LiveCell } from "../../../core/wire/messages/live_data.ts";
+import type { LiveCell } from "../../../wire/pages/live_data.ts";
 import { shownValue } from "../keys/key_names.ts";
 
 export const PAGE_ROWS = 100;

@@ -5,12 +5,12 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
-import { formatDuration } from "../../../core/config/units.ts";
+import { counted } from "../../../base/text/counted.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
-import type { LiveCell, LiveRows } from "../../../core/wire/messages/live_data.ts";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
-import { LIST_WORK, type OperatorCall } from "../../../core/wire/messages/operator_call.ts";
+import type { LiveCell, LiveRows } from "../../../wire/pages/live_data.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
+import { LIST_WORK, type OperatorCall } from "../../../wire/messages/operator_call.ts";
 import type { Listing } from "../../../stores/sql/leader/activity.ts";
 import type { WorkPage } from "../../../stores/typed/leader/work_list.ts";
 import { describePause } from "../../../stores/typed/state/effect_pause.ts";

@@ -10,8 +10,8 @@
  * @module
  */
 import { InvalidRequestError, NoQuorumError } from "../../../base/errors.ts";
-import type { LiveCell, LiveRows, LiveTables } from "../../../core/wire/messages/live_data.ts";
-import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
+import type { LiveCell, LiveRows, LiveTables } from "../../../wire/pages/live_data.ts";
+import { encodeStaleCall } from "../../../wire/messages/stale_call.ts";
 import { decodeFailure, FAILURE_STATUS } from "../../../stores/sql/protocol/sql_call.ts";
 import { findStatement } from "../../../stores/sql/text/tokenizer.ts";
 import { keyText, shownValue } from "../keys/key_names.ts";

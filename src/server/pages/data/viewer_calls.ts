@@ -10,7 +10,7 @@ import type { Runtime } from "../../../base/runtime/runtime.ts";
 import { responseError } from "../../../client/connections/response_error.ts";
 import { isTemporary } from "../../../client/retry_rule.ts";
 import type { LeaderHint, Requests } from "../../../core/driver/requests/requests.ts";
-import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { Caller } from "../../../wire/messages/hello.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError, Forwarder } from "../../node/clients/forwarder.ts";
 

@@ -10,8 +10,8 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { Proposer } from "../../../client/proposer.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
-import type { LiveChange } from "../../../core/wire/messages/live_view.ts";
+import type { KvChange } from "../../../wire/key_value/kv_messages.ts";
+import type { LiveChange } from "../../../wire/pages/live_view.ts";
 import { keyLabel, valueLabel } from "../keys/key_names.ts";
 
 /** The maximum number of changes shown on the page. */

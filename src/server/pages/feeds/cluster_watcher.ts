@@ -23,13 +23,13 @@ import {
   liveStatusOf,
   type LiveView,
   type PageCommand,
-} from "../../../core/wire/messages/live_view.ts";
+} from "../../../wire/pages/live_view.ts";
 import {
   isFromWitness,
   knownMatchIndex,
   type NodeStatus,
   type StatusMember,
-} from "../../../core/wire/messages/node_status.ts";
+} from "../../../wire/messages/node_status.ts";
 import { privateTexts, publicStatus } from "../../gateways/public_status.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";

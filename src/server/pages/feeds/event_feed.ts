@@ -12,7 +12,7 @@ import {
 import type { ClusterEvent } from "../../../client/administration/event_merger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
-import type { LiveEvent } from "../../../core/wire/messages/live_view.ts";
+import type { LiveEvent } from "../../../wire/pages/live_view.ts";
 import { hasErrorText, HIDDEN_DETAILS } from "../../gateways/public_status.ts";
 
 /** The maximum number of events shown on the page. */

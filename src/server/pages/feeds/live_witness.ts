@@ -5,8 +5,8 @@
  * @module
  */
 import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
-import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
+import type { NodeStatus } from "../../../wire/messages/node_status.ts";
 
 export function witnessViewFields(
   statuses: readonly NodeStatus[],

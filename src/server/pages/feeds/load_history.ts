@@ -9,8 +9,8 @@
  */
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { LiveLoad, LoadSample } from "../../../core/wire/messages/live_view.ts";
-import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import type { LiveLoad, LoadSample } from "../../../wire/pages/live_view.ts";
+import type { NodeStatus } from "../../../wire/messages/node_status.ts";
 
 const INTERVAL_MS = 10_000;
 const RETENTION_MS = 3_600_000;

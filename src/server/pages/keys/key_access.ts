@@ -7,8 +7,8 @@
  *
  * @module
  */
-import type { Caller } from "../../../core/wire/messages/hello.ts";
-import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
+import type { Caller } from "../../../wire/messages/hello.ts";
+import type { KvAccessRule } from "../../../wire/key_value/kv_messages.ts";
 import { rulesFor } from "../../../stores/key_value/key_value_rules.ts";
 import { callerOf } from "../../node/clients/caller.ts";
 import {

@@ -8,9 +8,9 @@
  */
 import { joinBytes } from "../../../base/bytes.ts";
 import { InvalidRequestError } from "../../../base/errors.ts";
-import { escapeBytes, toText, unescapeBytes } from "../../../base/runtime/escaped_text.ts";
-import { Sha256 } from "../../../base/runtime/sha256.ts";
-import type { KeyLink, ShownValue } from "../../../core/wire/messages/live_keys.ts";
+import { escapeBytes, toText, unescapeBytes } from "../../../base/text/escaped_text.ts";
+import { Sha256 } from "../../../base/crypto/sha256.ts";
+import type { KeyLink, ShownValue } from "../../../wire/pages/live_keys.ts";
 
 /** A request must have space for two escaped names. A longer name gets a digest as its id. */
 const SPELLED_BYTES_MAX = 256;

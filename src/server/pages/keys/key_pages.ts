@@ -8,12 +8,7 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { Proposer } from "../../../client/proposer.ts";
 import { InvalidRequestError, RaftError, TooLargeError } from "../../../base/errors.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type {
-  KeysFailure,
-  LiveKey,
-  LiveLevel,
-  LiveLocks,
-} from "../../../core/wire/messages/live_keys.ts";
+import type { KeysFailure, LiveKey, LiveLevel, LiveLocks } from "../../../wire/pages/live_keys.ts";
 import { withoutStuckReason } from "../../gateways/public_status.ts";
 import { keysDeniedMessage } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";

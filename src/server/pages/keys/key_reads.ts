@@ -13,8 +13,8 @@ import type { RequestOptions } from "../../../client/proposer.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
 import type { Index } from "../../../base/types.ts";
 import { singleKeyRange } from "../../../client/key_value/key_range.ts";
-import type { KvItem, KvLease } from "../../../core/wire/messages/kv_messages.ts";
-import type { LiveItem, LiveKey, LiveLevel } from "../../../core/wire/messages/live_keys.ts";
+import type { KvItem, KvLease } from "../../../wire/key_value/kv_messages.ts";
+import type { LiveItem, LiveKey, LiveLevel } from "../../../wire/pages/live_keys.ts";
 import { type KeyNames, keyText, lastSegmentStart, shownValue } from "./key_names.ts";
 
 export interface KeyReader {

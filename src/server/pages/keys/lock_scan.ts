@@ -24,14 +24,14 @@ import {
 } from "../../../client/recipes/once_record.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../base/limits.ts";
-import { toText } from "../../../base/runtime/escaped_text.ts";
-import type { KvEntry, KvItem } from "../../../core/wire/messages/kv_messages.ts";
+import { toText } from "../../../base/text/escaped_text.ts";
+import type { KvEntry, KvItem } from "../../../wire/key_value/kv_messages.ts";
 import type {
   LiveJob,
   LiveLock,
   LiveLockClient,
   LiveLocks,
-} from "../../../core/wire/messages/live_keys.ts";
+} from "../../../wire/pages/live_keys.ts";
 import { hasAnyPrefix } from "./key_access.ts";
 import { keyText, lastSegmentStart, valueLabel } from "./key_names.ts";
 import { type KeyReader, readLease } from "./key_reads.ts";

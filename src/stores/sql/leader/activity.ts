@@ -6,7 +6,7 @@
  */
 import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
-import { formatDuration } from "../../../core/config/units.ts";
+import { formatDuration } from "../../../base/text/units.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import { secretOf } from "../protocol/baton.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";

@@ -5,11 +5,8 @@
  */
 import type { RefusedError } from "../../../base/errors.ts";
 import { NoQuorumError, NotFoundError } from "../../../base/errors.ts";
-import {
-  type MemoryShortage,
-  parseShortage,
-} from "../../../base/runtime/shared/process/memory_shortage.ts";
-import { formatDuration, formatSize } from "../../../core/config/units.ts";
+import { type MemoryShortage, parseShortage } from "../../../adapters/process/memory_shortage.ts";
+import { formatDuration, formatSize } from "../../../base/text/units.ts";
 import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";

@@ -11,7 +11,7 @@
 import { OverloadedError } from "../../../base/errors.ts";
 import { LIVE_SQL_QUERIES_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { LiveFanOut } from "../../../core/state_machine/live_fan_out.ts";
+import type { LiveFanOut } from "../../live_fan_out.ts";
 import type { WatchHost, WatchReader } from "../../../core/state_machine/machine_watches.ts";
 import { WAVE_TIMEOUT_MS } from "./lane.ts";
 import { keyOfText } from "./live_keys.ts";

@@ -8,7 +8,7 @@
  * @module
  */
 import { LIVE_SQL_KEY_BYTES_MAX, LIVE_SQL_KEYS_PER_QUERY_MAX } from "../../../base/limits.ts";
-import { fromBase64 } from "../../../base/runtime/base64.ts";
+import { fromBase64 } from "../../../base/text/base64.ts";
 import { Tokenizer, unquote } from "../text/tokenizer.ts";
 
 const FNV_START = 0x811c9dc5;

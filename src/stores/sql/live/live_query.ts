@@ -4,7 +4,7 @@
  * @module
  */
 import { LIVE_SQL_RUN_MS_MAX } from "../../../base/limits.ts";
-import { SharedQuery } from "../../../core/state_machine/live_fan_out.ts";
+import { SharedQuery } from "../../live_fan_out.ts";
 
 /** A query that takes longer is _costly_, and runs apart from the cheap ones. */
 const COSTLY_MS = 20;

@@ -17,7 +17,7 @@ import {
   TooLargeError,
 } from "../../../base/errors.ts";
 import { LIVE_SQL_STATEMENT_BYTES_MAX } from "../../../base/limits.ts";
-import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
+import { encodeStaleCall } from "../../../wire/messages/stale_call.ts";
 import { decodeFailure, responseStart } from "../protocol/sql_call.ts";
 import { isReadOnlyQuery } from "../text/only_reads.ts";
 import { findStatement, withoutLiterals } from "../text/tokenizer.ts";

@@ -9,7 +9,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
 /** "RSQL". Commands and snapshots start with it, followed by `SQL_FORMAT`. */

@@ -9,7 +9,7 @@
  * @module
  */
 import { errorMessage } from "../../../base/errors.ts";
-import { parseShortage } from "../../../base/runtime/shared/process/memory_shortage.ts";
+import { parseShortage } from "../../../adapters/process/memory_shortage.ts";
 import {
   blockChecksum,
   type ChecksumTables,

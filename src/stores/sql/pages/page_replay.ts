@@ -5,7 +5,7 @@
  */
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import { EntryKind } from "../../../base/types.ts";
-import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES } from "../../../wire/messages/command_id.ts";
 import { recordHeader, recordPayload } from "../../../core/storage/log/record.ts";
 import { PageMachine } from "./page_machine.ts";
 import { hasSqlMagic } from "../../../core/state_machine/sql_magic.ts";

@@ -3,7 +3,7 @@ import { isSameBytes } from "../../../base/bytes.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import { FileError, type Runtime } from "../../../base/runtime/runtime.ts";
 import { MachineFiles } from "../../../core/storage/directory/machine_files.ts";
-import type { Problem } from "../../../core/storage/inspection/problem.ts";
+import type { Problem } from "../../../core/storage/problem.ts";
 import { PageAssertions } from "./page_assertions.ts";
 import { PageFiles } from "./page_files.ts";
 import { SLICE_PAGES } from "./page_slices.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 
 export interface ChecksumTable {
   /** The descriptor that a process must inherit. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { shapeOfJson } from "../../../base/json_shape.ts";
+import { shapeOfJson } from "../../../base/text/json_shape.ts";
 
 /** A valid request within the size limit stays within all three limits. */
 const DEPTH_MAX = 256;

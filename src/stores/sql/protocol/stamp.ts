@@ -14,7 +14,7 @@
  * @module
  */
 import type { Random } from "../../../base/runtime/runtime.ts";
-import { fromByteString, toByteString } from "../../../core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../base/text/byte_string.ts";
 import { decodeFailure } from "./sql_call.ts";
 
 export interface Stamp {

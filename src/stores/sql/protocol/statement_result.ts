@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { fromBase64 } from "../../../base/runtime/base64.ts";
-import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import { fromBase64 } from "../../../base/text/base64.ts";
+import type { SqlValue } from "../../../adapters/process/node_sqlite.ts";
 
 type Value =
   | { readonly type: "null" }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { Bindings, SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import type { Arguments } from "./requests.ts";
 import { SqlError } from "../text/sql_error.ts";
 import type { Statement } from "../text/statement.ts";

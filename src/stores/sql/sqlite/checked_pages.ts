@@ -6,13 +6,13 @@
  * @module
  */
 import { orElse } from "../../../base/or_else.ts";
-import { loadSqlite, type NativeDatabase } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abort, scriptDescriptors } from "../../../base/runtime/shared/process/script_host.ts";
+import { loadSqlite, type NativeDatabase } from "../../../adapters/process/node_sqlite.ts";
+import { abort, scriptDescriptors } from "../../../adapters/process/script_host.ts";
 import {
   type Block,
   type FileObserver,
   observeSqliteFiles,
-} from "../../../base/runtime/shared/sqlite_hook/file_hook.ts";
+} from "../../../adapters/sqlite_hook/file_hook.ts";
 import { walBlockAt } from "../pages/wal_format.ts";
 import {
   blockChecksum,

@@ -13,7 +13,7 @@ import {
   setYieldsEarly,
   trackGarbage,
   writeOutput,
-} from "../../../base/runtime/shared/process/script_host.ts";
+} from "../../../adapters/process/script_host.ts";
 import {
   type SqlReport,
   type SqlTask,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { scriptArgs } from "../../../base/runtime/shared/process/script_host.ts";
+import { scriptArgs } from "../../../adapters/process/script_host.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";
 
 export const quotedStrings: QuotedStrings = scriptArgs[0] as QuotedStrings;

@@ -10,11 +10,11 @@ import {
   type NativeStatement,
   prepareNative,
   type SqlValue,
-} from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned } from "../../../base/runtime/shared/process/script_host.ts";
+} from "../../../adapters/process/node_sqlite.ts";
+import { abortIfOrphaned } from "../../../adapters/process/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { STREAM_PRAGMAS } from "../text/pragmas.ts";
-import { alterColumn } from "./alter_column.ts";
+import { alterColumn } from "./columns/alter_column.ts";
 import { BUSY_TIMEOUT_MS, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { extensions } from "./child_settings.ts";
 import { openNative } from "./open_native.ts";

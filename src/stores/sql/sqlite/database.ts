@@ -5,11 +5,7 @@
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
-import {
-  abort,
-  openHeaderReader,
-  sleep,
-} from "../../../base/runtime/shared/process/script_host.ts";
+import { abort, openHeaderReader, sleep } from "../../../adapters/process/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { SqlReport, WalPosition } from "../protocol/sql_process.ts";

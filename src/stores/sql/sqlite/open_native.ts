@@ -7,8 +7,8 @@ import {
   loadSqlite,
   type NativeDatabase,
   queryNative,
-} from "../../../base/runtime/shared/node_sqlite.ts";
-import { withholdFunctionErrors } from "../../../base/runtime/shared/sqlite_hook/function_errors.ts";
+} from "../../../adapters/process/node_sqlite.ts";
+import { withholdFunctionErrors } from "../../../adapters/sqlite_hook/function_errors.ts";
 import { refusal } from "../text/sql_error.ts";
 import { defineVectorFunctions } from "./vector_functions.ts";
 

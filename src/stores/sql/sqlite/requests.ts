@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { fromBase64 } from "../../../base/runtime/base64.ts";
-import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import { fromBase64 } from "../../../base/text/base64.ts";
+import type { SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { type PackedValues, unpackValues } from "../protocol/packed_values.ts";
 import { CONDITION_DEPTH_MAX } from "./child_limits.ts";
 

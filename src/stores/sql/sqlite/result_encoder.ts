@@ -4,8 +4,8 @@
  * @module
  */
 import { AssertionError } from "../../../base/assert.ts";
-import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
-import { utf8Length } from "../../../base/runtime/shared/process/script_host.ts";
+import type { SqlValue } from "../../../adapters/process/node_sqlite.ts";
+import { utf8Length } from "../../../adapters/process/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";

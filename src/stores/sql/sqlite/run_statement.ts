@@ -7,8 +7,8 @@ import {
   type NativeStatement,
   sqliteQuirks,
   type SqlValue,
-} from "../../../base/runtime/shared/node_sqlite.ts";
-import { isAlterColumn } from "./alter_column.ts";
+} from "../../../adapters/process/node_sqlite.ts";
+import { isAlterColumn } from "./columns/alter_column.ts";
 import { withAnonymousParameters } from "./anonymous_parameters.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";

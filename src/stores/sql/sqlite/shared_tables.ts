@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { MemoryFile } from "../../../base/runtime/shared/memory_file.ts";
-import { allocate, copyMemory } from "../../../base/runtime/shared/sqlite_hook/native_memory.ts";
+import { MemoryFile } from "../../../adapters/memory_file.ts";
+import { allocate, copyMemory } from "../../../adapters/sqlite_hook/native_memory.ts";
 import type { ChecksumTable, ChecksumTables } from "../protocol/block_checksums.ts";
 
 const ENTRY_BYTES = Uint32Array.BYTES_PER_ELEMENT;

@@ -6,12 +6,9 @@
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
 import { paths } from "../../../base/runtime/lazy_builtins.ts";
-import { loadSqlite } from "../../../base/runtime/shared/node_sqlite.ts";
-import {
-  missingRuntime,
-  startScript,
-} from "../../../base/runtime/shared/process/script_process.ts";
-import { systemMemory } from "../../../base/runtime/shared/process/system_memory.ts";
+import { loadSqlite } from "../../../adapters/process/node_sqlite.ts";
+import { missingRuntime, startScript } from "../../../adapters/process/script_process.ts";
+import { systemMemory } from "../../../adapters/process/system_memory.ts";
 import type { PageCheckSettings } from "../protocol/block_checksums.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";

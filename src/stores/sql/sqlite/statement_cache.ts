@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { NativeStatement } from "../../../base/runtime/shared/node_sqlite.ts";
-import { trackGarbage } from "../../../base/runtime/shared/process/script_host.ts";
+import type { NativeStatement } from "../../../adapters/process/node_sqlite.ts";
+import { trackGarbage } from "../../../adapters/process/script_host.ts";
 import { MIB } from "./child_limits.ts";
 
 const CACHE_BYTES_MAX = 2 * MIB;

@@ -7,7 +7,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { utf8Length } from "../../../base/runtime/shared/process/script_host.ts";
+import { utf8Length } from "../../../adapters/process/script_host.ts";
 import { decodeSession, encodeSession, NEW_SESSION, storedSqlBit } from "../protocol/baton.ts";
 import {
   framesBetween,

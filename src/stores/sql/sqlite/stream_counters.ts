@@ -15,7 +15,7 @@
  *
  * @module
  */
-import type { NativeDatabase, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { NativeDatabase, SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { type Counters, NEW_SESSION } from "../protocol/baton.ts";
 import { sqlErrorCode } from "../text/sql_error.ts";
 import type { Statement } from "../text/statement.ts";

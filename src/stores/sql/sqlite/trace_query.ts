@@ -11,7 +11,7 @@
  * @module
  */
 import { LIVE_SQL_KEY_BYTES_MAX, LIVE_SQL_KEYS_PER_QUERY_MAX } from "../../../base/limits.ts";
-import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { Bindings, SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { quoteName, Tokenizer } from "../text/tokenizer.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { NativeDatabase, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { NativeDatabase, SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { SqlError } from "../text/sql_error.ts";
 
 export const DIMENSIONS_MAX = 65_536;

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
+import type { SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import { readList, readQualifiedName, readRest, skipToken, wordsOf } from "../text/read_tokens.ts";
 import { DIMENSIONS_MAX, ONLY_FLOAT32, throwVectorError } from "./vector_functions.ts";

@@ -7,11 +7,7 @@
  *
  * @module
  */
-import type {
-  Bindings,
-  NativeStatement,
-  SqlValue,
-} from "../../../base/runtime/shared/node_sqlite.ts";
+import type { Bindings, NativeStatement, SqlValue } from "../../../adapters/process/node_sqlite.ts";
 import { readList } from "../text/read_tokens.ts";
 import { SqlError } from "../text/sql_error.ts";
 import { quoteName, Tokenizer } from "../text/tokenizer.ts";

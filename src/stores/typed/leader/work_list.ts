@@ -7,7 +7,7 @@ import { WORK_PAGE_ITEMS_MAX } from "../../../base/limits.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import type { EffectPause, WorkItem } from "../../../core/state_machine/machine_agenda.ts";
-import type { OperatorCall } from "../../../core/wire/messages/operator_call.ts";
+import type { OperatorCall } from "../../../wire/messages/operator_call.ts";
 import type { WorkControl } from "./work_control.ts";
 
 /** The length of a key or an input in a list. One item that is selected by id may fill the page. */

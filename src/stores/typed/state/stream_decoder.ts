@@ -6,7 +6,7 @@
  */
 import { joinBytes } from "../../../base/bytes.ts";
 import { BadDataError } from "../../../base/errors.ts";
-import { BAD_SNAPSHOT_FIX } from "../../../core/state_machine/state_machine_advice.ts";
+import { BAD_SNAPSHOT_FIX } from "../../../base/advice/state_machine_advice.ts";
 import { TYPED_PAGE_ENTRIES } from "../../../base/limits.ts";
 import { containerFilled, keyLogOf } from "./key_log.ts";
 import { PagedList } from "./paged_list.ts";

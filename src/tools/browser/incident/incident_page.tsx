@@ -17,7 +17,7 @@ import {
 import { Logs } from "../parts/logs.tsx";
 import { Panel } from "../parts/panel.tsx";
 import type { Picture } from "../parts/picture.ts";
-import { Ring } from "../parts/ring.tsx";
+import { Ring } from "../parts/ring/ring.tsx";
 import { nodeSentence, pictureSentence } from "../parts/sentences.ts";
 import { ShareButton } from "../parts/share_button.tsx";
 import { SteadyText } from "../parts/steady_text.tsx";

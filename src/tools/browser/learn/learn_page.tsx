@@ -10,7 +10,7 @@ import { ShortcutList, useShortcuts } from "../parts/keys.tsx";
 import { Logs } from "../parts/logs.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Panel } from "../parts/panel.tsx";
-import { Ring } from "../parts/ring.tsx";
+import { Ring } from "../parts/ring/ring.tsx";
 import { pictureSentence } from "../parts/sentences.ts";
 import { SteadyText } from "../parts/steady_text.tsx";
 import { Controls } from "./controls.tsx";

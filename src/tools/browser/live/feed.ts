@@ -4,7 +4,7 @@
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
 import { followView } from "./follow_view.ts";
 
 export interface Feed<T> {

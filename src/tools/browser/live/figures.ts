@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { counted, plural } from "../../../base/counted.ts";
-import type { FindingCode, HealthFinding } from "../../../core/wire/messages/health_verdict.ts";
-import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
+import { counted, plural } from "../../../base/text/counted.ts";
+import type { FindingCode, HealthFinding } from "../../../wire/messages/health_verdict.ts";
+import type { LiveMember, LiveView } from "../../../wire/pages/live_view.ts";
 import { formatDuration, formatSize } from "./quantities.ts";
 import { failureLabel, leaderOf } from "./situation.ts";
 

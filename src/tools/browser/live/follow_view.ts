@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
 import { fetchFromNode } from "./fetch_from_node.ts";
 
 /** The delay before the next request after a failure or an unchanged view. */

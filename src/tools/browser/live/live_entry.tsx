@@ -5,22 +5,22 @@
  */
 import { type JSX, render } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
 import { SqlView } from "./data/sql_view.tsx";
 import { StateView } from "./data/state_view.tsx";
-import { formatTimeOfDay } from "./event_panels.tsx";
+import { formatTimeOfDay } from "./panels/event_panels.tsx";
 import { useFeed } from "./feed.ts";
-import { Headline } from "./headline.tsx";
+import { Headline } from "./panels/headline.tsx";
 import { keepFocusIn } from "./keep_focus.ts";
 import { KeyView } from "./keys/key_view.tsx";
 import { LevelView } from "./keys/level_view.tsx";
 import type { KeysProps } from "./keys/loaded.tsx";
 import { LocksView } from "./keys/locks_view.tsx";
 import { Observer, type PageState } from "./observer.ts";
-import { Overview } from "./overview.tsx";
+import { Overview } from "./panels/overview.tsx";
 import { PageContext, useSharedState } from "./page_context.ts";
-import { RaftView } from "./raft_view.tsx";
+import { RaftView } from "./panels/raft_view.tsx";
 import { linkTo, type Route, useRoute } from "./route.ts";
 import { leaderOf, serverDownSituation, withEndpoints } from "./situation.ts";
 import { useTabStatus } from "./tab.ts";

@@ -7,8 +7,8 @@
  *
  * @module
  */
-import type { LiveMember, LiveView, LiveWitness } from "../../../core/wire/messages/live_view.ts";
-import type { ShownMessage } from "../../../core/wire/messages/node_activity.ts";
+import type { LiveMember, LiveView, LiveWitness } from "../../../wire/pages/live_view.ts";
+import type { ShownMessage } from "../../../wire/messages/node_activity.ts";
 import type { DrawnEntry, DrawnMessage, DrawnNode, Picture } from "../parts/picture.ts";
 import { leaderOf } from "./situation.ts";
 

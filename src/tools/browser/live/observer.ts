@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { LivePicture } from "./live_picture.ts";
 import { type Sample, Sampler } from "./sampler.ts";

@@ -5,7 +5,7 @@
  */
 import { type Context, createContext } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
-import type { LiveView, PageCommand } from "../../../core/wire/messages/live_view.ts";
+import type { LiveView, PageCommand } from "../../../wire/pages/live_view.ts";
 
 export interface SharedState {
   readonly command: PageCommand | undefined;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 
 const TIME_UNITS = [[86_400_000, "day"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]] as const;
 

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { plural } from "../../../base/counted.ts";
-import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import { plural } from "../../../base/text/counted.ts";
+import type { LiveView } from "../../../wire/pages/live_view.ts";
 import { leaderOf } from "./situation.ts";
 
 export interface Sample {

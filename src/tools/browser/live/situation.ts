@@ -8,12 +8,12 @@ import type {
   FindingCode,
   HealthAction,
   HealthFinding,
-} from "../../../core/wire/messages/health_verdict.ts";
-import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
+} from "../../../wire/messages/health_verdict.ts";
+import type { LiveMember, LiveView } from "../../../wire/pages/live_view.ts";
 import { capitalize } from "../../incident/report/wording.ts";
 import { formatNodeIds } from "../parts/sentences.ts";
-import { shellQuote } from "../../../base/shell_quote.ts";
-import { credentialFlags, startFlagsText } from "../../../base/tls_advice.ts";
+import { shellQuote } from "../../../base/text/shell_quote.ts";
+import { credentialFlags, startFlagsText } from "../../../base/advice/tls_advice.ts";
 
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.

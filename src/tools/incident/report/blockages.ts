@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { AnalysisContext } from "./context.ts";

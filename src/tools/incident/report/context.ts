@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { FAULT_EVENTS, IDLE_MS } from "../../../core/black_box/black_box.ts";
+import { FAULT_EVENTS, IDLE_MS } from "../../../server/black_box/black_box.ts";
 import type { Input } from "../../../core/consensus/input.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
 import {

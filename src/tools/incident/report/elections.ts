@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { StateRecord } from "../../../core/black_box/box_record.ts";
+import type { StateRecord } from "../../../server/black_box/box_record.ts";
 import type { Message, RequestVoteResponse } from "../../../core/consensus/messages.ts";
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import type { NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { CoreOutputRecord } from "../../../core/black_box/box_record.ts";
+import type { CoreOutputRecord } from "../../../server/black_box/box_record.ts";
 import type { Timer } from "../../../core/consensus/input.ts";
 import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { BoxEvent, StateRecord } from "../../../core/black_box/box_record.ts";
-import { counted } from "../../../base/counted.ts";
+import type { BoxEvent, StateRecord } from "../../../server/black_box/box_record.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, Member, NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";

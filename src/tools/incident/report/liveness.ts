@@ -10,7 +10,7 @@
  *
  * @module
  */
-import type { BeginRecord, BoxEvent } from "../../../core/black_box/box_record.ts";
+import type { BeginRecord, BoxEvent } from "../../../server/black_box/box_record.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { TIMELINE_EPISODES_MAX } from "../../../base/limits.ts";
 import { totalDurationMs } from "./availability.ts";
 import type { AnalysisContext } from "./context.ts";

@@ -5,7 +5,7 @@
  */
 import { prefixRange } from "../../../client/key_value/key_range.ts";
 import { LIMIT_SUFFIX } from "../../../client/recipes/lock.ts";
-import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
+import type { KvEntry } from "../../../wire/key_value/kv_messages.ts";
 import { describeChange } from "./watch_rule.ts";
 import type { ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";

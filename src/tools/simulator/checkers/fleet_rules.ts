@@ -13,7 +13,7 @@
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { ClusterId, Configuration, InstanceId, NodeId } from "../../../base/types.ts";
-import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 import type { ConfigurationAt } from "./raft_rules.ts";
 

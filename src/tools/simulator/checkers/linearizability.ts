@@ -16,7 +16,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { Prng } from "../prng.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 

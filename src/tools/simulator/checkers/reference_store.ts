@@ -10,10 +10,10 @@
  */
 import { isSameBytes } from "../../../base/bytes.ts";
 import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../../base/limits.ts";
-import { comesBefore, toByteString } from "../../../core/state_machine/byte_string.ts";
+import { comesBefore, toByteString } from "../../../base/text/byte_string.ts";
 import type { ApplyContext } from "../../../core/state_machine/state_machine.ts";
 import { type Bytes, FORMAT_MIN, type Index, type LogTimeMs } from "../../../base/types.ts";
-import { decodeKvResult, encodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
+import { decodeKvResult, encodeKvResult } from "../../../wire/key_value/kv_codec.ts";
 import type {
   KvChange,
   KvCommand,
@@ -31,8 +31,8 @@ import type {
   KvResult,
   KvTransaction,
   KvTransactionResult,
-} from "../../../core/wire/messages/kv_messages.ts";
-import { decodeKvCommand } from "../../../core/wire/messages/kv_request_decoder.ts";
+} from "../../../wire/key_value/kv_messages.ts";
+import { decodeKvCommand } from "../../../wire/key_value/kv_request_decoder.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 const NO_BYTES: Bytes = new Uint8Array(0);

@@ -5,8 +5,8 @@
  */
 import { isSameBytes } from "../../../base/bytes.ts";
 import type { Index } from "../../../base/types.ts";
-import { toByteString } from "../../../core/state_machine/byte_string.ts";
-import type { KvChange, KvEntry, KvKeys } from "../../../core/wire/messages/kv_messages.ts";
+import { toByteString } from "../../../base/text/byte_string.ts";
+import type { KvChange, KvEntry, KvKeys } from "../../../wire/key_value/kv_messages.ts";
 import { describeBytes } from "../describe_bytes.ts";
 import { rangeContains, type ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";

@@ -18,9 +18,9 @@ import {
   MessageReader,
 } from "../../../server/gateways/http/http2/message_reader.ts";
 import type { ByteStream, ByteStreamHandler } from "../../../base/runtime/runtime.ts";
-import { fromByteString } from "../../../core/state_machine/byte_string.ts";
-import { decodeMessage, encodeMessage } from "../../../core/wire/protobuf/binary.ts";
-import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_type.ts";
+import { fromByteString } from "../../../base/text/byte_string.ts";
+import { decodeMessage, encodeMessage } from "../../../wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../wire/protobuf/message_type.ts";
 
 const STREAM = 1;
 const NO_BYTES = new Uint8Array(0);

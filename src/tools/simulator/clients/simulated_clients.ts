@@ -7,18 +7,18 @@
  *
  * @module
  */
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../core/wire/messages/kv_codec.ts";
+} from "../../../wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvCondition,
   type KvResult,
   NO_CONDITION,
-} from "../../../core/wire/messages/kv_messages.ts";
+} from "../../../wire/key_value/kv_messages.ts";
 import {
   type KeyValueCondition,
   type KeyValueInput,

@@ -8,7 +8,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
-import { fromByteString, toByteString } from "../../../core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../base/text/byte_string.ts";
 import type { Applied } from "../../../base/errors.ts";
 import { CHOSEN_IDS_FORMAT } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";

@@ -10,7 +10,7 @@ import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../core/wire/messages/kv_codec.ts";
+} from "../../../wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvCompare,
@@ -19,7 +19,7 @@ import {
   type KvRange,
   type KvTransaction,
   PLAIN_RANGE,
-} from "../../../core/wire/messages/kv_messages.ts";
+} from "../../../wire/key_value/kv_messages.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isSameMessage, toSortedJson } from "../checkers/watch_rule.ts";
 import { isExpectedError } from "../expected_error.ts";

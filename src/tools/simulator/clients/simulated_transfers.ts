@@ -14,7 +14,7 @@ import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../core/wire/messages/kv_codec.ts";
+} from "../../../wire/key_value/kv_codec.ts";
 import {
   type KvCompare,
   type KvEntry,
@@ -22,7 +22,7 @@ import {
   type KvRange,
   type KvResult,
   PLAIN_RANGE,
-} from "../../../core/wire/messages/kv_messages.ts";
+} from "../../../wire/key_value/kv_messages.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { proposeUntilKnown, type Worker, type WorkloadOptions } from "./workload.ts";
 

@@ -13,7 +13,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
-import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
+import type { KvChange } from "../../../wire/key_value/kv_messages.ts";
 import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 /** Covers all keys, and both frequently and rarely written prefixes. */

@@ -9,10 +9,10 @@
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import { plainRequest } from "../../../stores/typed/annotations.ts";
-import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES } from "../../../wire/messages/command_id.ts";
 import type { SoftState } from "../../../core/consensus/effects.ts";
 import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { EntryHeader, RecordBatch } from "../../../core/storage/log/log.ts";
 import { recordEnd, recordHeader, recordPayload } from "../../../core/storage/log/record.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
@@ -24,7 +24,7 @@ import {
   type NodeId,
   type Term,
 } from "../../../base/types.ts";
-import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
+import { decodeConfiguration } from "../../../wire/messages/storage_codec.ts";
 import type { LogTimeRule } from "../checkers/log_time_rule.ts";
 import {
   type Observations,

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { NodeReadings } from "../../../core/observability/node_readings.ts";
+import type { NodeReadings } from "../../../core/driver/node_readings.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
+import type { NodeStatus } from "../../../wire/messages/node_status.ts";
 import { Raft } from "../../../server/library/raft.ts";
 import type { StopReason } from "../../../server/node/raft_node.ts";
 import type { NodeOptions } from "../../../server/node/options/node_options.ts";

@@ -17,7 +17,7 @@ import type { AlarmKind, NodeStart, RaftObserver } from "../../../core/driver/ob
 import type { EntryHeader, RecordBatch } from "../../../core/storage/log/log.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
-import type { WireAlarm } from "../../../core/wire/messages/node_status.ts";
+import type { WireAlarm } from "../../../wire/messages/node_status.ts";
 import type { NodeRules } from "./node_rules.ts";
 
 export interface ObserverTaps {

@@ -19,8 +19,12 @@
  */
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { Index } from "../../../base/types.ts";
-import { archiveFolder, type Chunk, chunkOf } from "../../../server/backup/archive_chunk.ts";
-import { type Backup, backupsInListing } from "../../../server/backup/backup_names.ts";
+import {
+  archiveFolder,
+  type Chunk,
+  chunkOf,
+} from "../../../server/backup/archive/archive_chunk.ts";
+import { type Backup, backupsInListing } from "../../../server/backup/destination/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpectedError } from "../expected_error.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";

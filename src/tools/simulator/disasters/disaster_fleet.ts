@@ -7,7 +7,7 @@
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { Address, ClusterId, Index, InstanceId } from "../../../base/types.ts";
-import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import { FleetRules } from "../checkers/fleet_rules.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { ClusterCheckers, FleetMachine } from "../fleet/fleet_machine.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { parseBackupName } from "../../../server/backup/backup_names.ts";
+import { parseBackupName } from "../../../server/backup/destination/backup_names.ts";
 import { DeniedError, RaftError } from "../../../base/errors.ts";
 import type { Address, Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { FileError } from "../../../base/runtime/runtime.ts";
-import { recoverDirectory } from "../../../core/storage/repair/recover_directory.ts";
+import { recoverDirectory } from "../../../server/repair/recover_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";

@@ -6,7 +6,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { NoteCode } from "../../../base/note_codes.ts";
-import { backupsInListing } from "../../../server/backup/backup_names.ts";
+import { backupsInListing } from "../../../server/backup/destination/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, BOOTSTRAP_MS } from "./disaster_plan.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { isDrillId } from "../../../base/drill_id.ts";
-import { backupsInListing } from "../../../server/backup/backup_names.ts";
+import { backupsInListing } from "../../../server/backup/destination/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { FleetCommand, FleetMachine } from "../fleet/fleet_machine.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";

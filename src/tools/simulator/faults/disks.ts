@@ -6,7 +6,7 @@
  */
 import { RefusedError, StorageError } from "../../../base/errors.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
-import { RejoinUnneededError } from "../../../core/storage/repair/rejoin_directory.ts";
+import { RejoinUnneededError } from "../../../server/repair/rejoin_directory.ts";
 import { isFileMissing } from "../../../core/storage/storage_errors.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import {

@@ -4,10 +4,10 @@
  * @module
  */
 import { getUint64 } from "../../../base/bytes.ts";
-import { ClientMessage_Which } from "../../../core/wire/format/generated/tags.ts";
-import { ID_OFFSET, TAG_OFFSET } from "../../../core/wire/format/hot_frame.ts";
-import { decodeClientMessage } from "../../../core/wire/messages/client_codec.ts";
-import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
+import { ClientMessage_Which } from "../../../wire/format/generated/tags.ts";
+import { ID_OFFSET, TAG_OFFSET } from "../../../wire/format/hot_frame.ts";
+import { decodeClientMessage } from "../../../wire/messages/client_codec.ts";
+import { encodeKvQuery } from "../../../wire/key_value/kv_codec.ts";
 import {
   type ClusterTap,
   machineName,

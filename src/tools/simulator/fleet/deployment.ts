@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { counted } from "../../../base/counted.ts";
+import { counted } from "../../../base/text/counted.ts";
 import { errorMessage } from "../../../base/errors.ts";
 import { BOOTSTRAP_DELAY_MS } from "../../../base/limits.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";

@@ -2,8 +2,11 @@
  * An in-memory backup destination that the hosts of a fleet share, each through its own mount. File
  * writes are atomic, but a crash can happen between any two calls.
  */
-import { NO_KEYS } from "../../../server/backup/backup_keys.ts";
-import { type Destination, throwIfAborted } from "../../../server/backup/destination.ts";
+import { NO_KEYS } from "../../../server/backup/encryption/backup_keys.ts";
+import {
+  type Destination,
+  throwIfAborted,
+} from "../../../server/backup/destination/destination.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { SimulatedRuntime } from "../world/simulated_runtime.ts";

@@ -6,10 +6,14 @@
  * @module
  */
 import { getUint32, joinBytes, putUint32 } from "../../../base/bytes.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import { BackupKeys } from "../../../server/backup/backup_keys.ts";
-import { type Cipher, type CipherOutput, labelArguments } from "../../../server/backup/cipher.ts";
+import { BackupKeys } from "../../../server/backup/encryption/backup_keys.ts";
+import {
+  type Cipher,
+  type CipherOutput,
+  labelArguments,
+} from "../../../server/backup/encryption/cipher.ts";
 import { readWhole } from "../../../server/backup/file_content.ts";
 
 const IDENTITY_PREFIX = "SIMULATED-KEY-";

@@ -4,7 +4,7 @@
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { Configuration, Member } from "../../../base/types.ts";
-import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../wire/messages/storage_codec.ts";
 import { FleetRules } from "../checkers/fleet_rules.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";

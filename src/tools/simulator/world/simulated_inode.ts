@@ -12,7 +12,7 @@
  * pages copy-on-write, and freed pages are reused.
  */
 import { assert } from "../../../base/assert.ts";
-import { crc32 } from "../../../base/runtime/checksum.ts";
+import { crc32 } from "../../../base/crypto/checksum.ts";
 import type { Prng } from "../prng.ts";
 import { type FileLoss, RandomPowerLoss, SECTOR_BYTES } from "./power_loss.ts";
 

@@ -17,7 +17,7 @@ import {
   encodeOpenSession,
   makeOpenSessionId,
   makeRequestId,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+} from "../../../../src/wire/messages/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../../../src/core/state_machine/hooked_state_machine.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type {
@@ -33,7 +33,7 @@ import {
 } from "../../../../src/core/storage/log/record.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { EntryKind } from "../../../../src/base/types.ts";
-import { encodePlainPut } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodePlainPut } from "../../../../src/wire/key_value/kv_codec.ts";
 import { CounterMachine } from "../../state_machine/counter_machine.ts";
 import { DriverClock } from "../driver_world.ts";
 import { allChunks } from "../../state_machine/async_chunks.ts";

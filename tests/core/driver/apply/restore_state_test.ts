@@ -2,22 +2,22 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { restoreState } from "../../../../src/core/driver/apply/restore_state.ts";
 import { openStorage } from "../../../../src/server/node/storage/open_storage.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../../src/wire/messages/command_id.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { syncLog } from "../../../../src/core/storage/log/log.ts";
 import { encodeEntry } from "../../../../src/core/storage/log/record.ts";
 import { EntryKind } from "../../../../src/base/types.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { NO_CONDITION } from "../../../../src/core/wire/messages/kv_messages.ts";
-import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
+import { NO_CONDITION } from "../../../../src/wire/key_value/kv_messages.ts";
+import { encodeConfiguration } from "../../../../src/wire/messages/storage_codec.ts";
 import { LogMachine } from "../../storage/log/simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
 import { configurationWith } from "../../../kit/configurations.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomFillSync } from "node:crypto";
 import { describe, it } from "node:test";
 import { STATE_HASH_INTERVAL_MS, STATE_HASHES_KEPT } from "../../../../src/base/limits.ts";
-import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { JOIN, TYPED, typedMachine } from "../../../cli/cluster/advice_world.ts";
 import { IDS, RECORD, TypedWorld } from "./typed_world.ts";
 
 // On Deno, `randomBytes` calls the global `crypto`, which is deterministic in a handler.

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
-import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
-import { AdviceWorld, TYPED, type typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
-import type { RunningLine } from "../../../tools/cli/line_world.ts";
-import { nodeAddress } from "../../../tools/cli/node_lines.ts";
+import type { HealthVerdict } from "../../../../src/wire/messages/health_verdict.ts";
+import { AdviceWorld, TYPED, type typedMachine } from "../../../cli/cluster/advice_world.ts";
+import type { RunningLine } from "../../../cli/line_world.ts";
+import { nodeAddress } from "../../../cli/node_lines.ts";
 
 export const IDS = [1, 2, 3];
 export const DETECTION_MS = 2_000;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { FORMAT_FLOOR, FORMAT_MAX } from "../../../../src/base/types.ts";
-import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { JOIN, TYPED, typedMachine } from "../../../cli/cluster/advice_world.ts";
 import { DETECTION_MS, IDS, TypedWorld } from "../apply/typed_world.ts";
 
 const EDITED = typedMachine(() => 2);

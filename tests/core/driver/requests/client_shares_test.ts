@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { ClientShares } from "../../../../src/core/driver/requests/client_shares.ts";
 import type { Authorizer, ProposalSink } from "../../../../src/core/driver/requests/requests.ts";
 import { OverloadedError, RaftError } from "../../../../src/base/errors.ts";
-import { LimitReports, NO_REFUSALS } from "../../../../src/core/observability/limit_reports.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { LimitReports, NO_REFUSALS } from "../../../../src/core/driver/limit_reports.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 
 const sink: ProposalSink = { proposalApplied: () => {}, proposalFailed: () => {} };

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/core/driver/requests/leader_contact.ts";
 import { staleReadError } from "../../../../src/core/driver/requests/reads.ts";
 import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../../src/base/limits.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 class FreshnessWorld {

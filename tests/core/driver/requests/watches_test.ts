@@ -7,7 +7,7 @@ import { READS_WAITING_MAX, WATCHES_STARTING_MAX } from "../../../../src/base/li
 import {
   decodeLiveMessage,
   encodeLiveMessage,
-} from "../../../../src/core/wire/messages/live_query_messages.ts";
+} from "../../../../src/wire/messages/live_query_messages.ts";
 import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 const NOTHING = new Uint8Array(0);

@@ -15,11 +15,7 @@ import {
   SNAPSHOT_WINDOW_BYTES_MAX,
   SNAPSHOT_WINDOW_BYTES_MIN,
 } from "../../../../src/base/limits.ts";
-import {
-  type LogFields,
-  type Logger,
-  silentLogger,
-} from "../../../../src/core/observability/logger.ts";
+import { type LogFields, type Logger, silentLogger } from "../../../../src/base/logger.ts";
 import { MemoryLog } from "../../../../src/core/storage/log/memory_log.ts";
 import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
 import type {

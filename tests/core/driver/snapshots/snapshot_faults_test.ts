@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SnapshotFaults } from "../../../../src/core/driver/snapshots/snapshot_faults.ts";
 import { StorageError } from "../../../../src/base/errors.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { DiskCall } from "../../../../src/tools/simulator/world/simulated_disk.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
-import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.ts";
+import { decodePeerFrame } from "../../../../src/core/transport/peer_codec.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 const MIB = 2 ** 20;

@@ -15,7 +15,7 @@ import {
   TRAILING_BYTES_DEFAULT,
 } from "../../../../src/base/limits.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { CommandGate } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
 import type { Log, LogShortage } from "../../../../src/core/storage/log/log.ts";
 import { MemoryLog } from "../../../../src/core/storage/log/memory_log.ts";

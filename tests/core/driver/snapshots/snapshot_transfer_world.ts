@@ -5,8 +5,8 @@ import {
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../../src/wire/key_value/kv_codec.ts";
+import { decodePeerFrame } from "../../../../src/core/transport/peer_codec.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { LIST_ALL } from "../../../stores/key_value/store_replica.ts";
 import { encodePut } from "../../../kit/plain_put.ts";

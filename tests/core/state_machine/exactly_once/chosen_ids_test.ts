@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { joinBytes, putUint32 } from "../../../../src/base/bytes.ts";
 import { defineStateMachine } from "../../../../mod.ts";
 import { encodeTransaction } from "../../../../src/client/key_value/transaction.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -15,7 +15,7 @@ import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../../src/wire/messages/command_id.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import { DEDUP_FORMAT } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../../../../src/core/state_machine/exactly_once/session_snapshot.ts";

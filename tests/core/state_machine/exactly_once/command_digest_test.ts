@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
-import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../../src/base/crypto/checksum.ts";
 import { FULL_HASH_FORMAT } from "../../../../src/base/types.ts";
 import {
   CommandGate,
@@ -13,20 +13,20 @@ import {
   makeOpenSessionId,
   makeRequestId,
   makeSessionCommandId,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+} from "../../../../src/wire/messages/command_id.ts";
 import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type {
   ApplyContext,
   StateMachine,
 } from "../../../../src/core/state_machine/state_machine.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvPut,
   NO_CONDITION,
   PLAIN_RANGE,
-} from "../../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../../src/wire/key_value/kv_messages.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { allChunks, asyncChunks } from "../async_chunks.ts";
 import {

@@ -6,10 +6,7 @@ import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
-import {
-  COMMAND_ID_BYTES,
-  makeRequestId,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { COMMAND_ID_BYTES, makeRequestId } from "../../../../src/wire/messages/command_id.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";

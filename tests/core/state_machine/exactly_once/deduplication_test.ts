@@ -3,10 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import { ByteSource } from "../../../../src/core/state_machine/byte_source.ts";
-import {
-  makeRequestId,
-  requestIssueTimeMs,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId, requestIssueTimeMs } from "../../../../src/wire/messages/command_id.ts";
 import {
   type CachedResult,
   Deduplication,

@@ -1,8 +1,5 @@
 /** A slow reference model of deduplication.ts that uses plain arrays. */
-import {
-  formatRequestId,
-  requestIssueTimeMs,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { formatRequestId, requestIssueTimeMs } from "../../../../src/wire/messages/command_id.ts";
 import {
   type CachedResult,
   CARRIES_PER_COMMAND,

@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Random } from "../../../../src/base/runtime/runtime.ts";
-import {
-  formatRequestId,
-  requestIssueTimeMs,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
-import { RequestIds } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { formatRequestId, requestIssueTimeMs } from "../../../../src/wire/messages/command_id.ts";
+import { RequestIds } from "../../../../src/wire/messages/command_id.ts";
 
 /** Produces distinct numbers and counts the calls to `fill`. */
 class CountingRandom implements Random {

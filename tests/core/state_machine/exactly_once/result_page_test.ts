@@ -4,7 +4,7 @@ import {
   CommandGate,
   encodeCommandPayload,
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { makeRequestId } from "../../../../src/wire/messages/command_id.ts";
 import {
   PAGE_SLOTS,
   ResultPage,
@@ -14,7 +14,7 @@ import {
   SNAPSHOT_FRAME_HEADER_BYTES,
   SnapshotFrameWriter,
 } from "../../../../src/core/state_machine/snapshot_frames.ts";
-import { encodePlainPut, encodePutResult } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodePlainPut, encodePutResult } from "../../../../src/wire/key_value/kv_codec.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
 const idOf = (number: number) => makeRequestId(7, new Uint8Array(10).fill(number));

@@ -13,7 +13,7 @@ import {
   makeOpenSessionId,
   makeSessionCommandId,
   SessionControl,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+} from "../../../../src/wire/messages/command_id.ts";
 import { SESSION_LIMITS } from "../../../../src/core/state_machine/exactly_once/session_table.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
 import { allChunks, asyncChunks } from "../async_chunks.ts";

@@ -13,12 +13,12 @@ import {
   readBootstrap,
   writeBootstrap,
 } from "../../../../src/core/storage/directory/bootstrap_file.ts";
-import { readDirectoryIdentity } from "../../../../src/core/storage/inspection/directory_contents.ts";
+import { readDirectoryIdentity } from "../../../../src/server/inspection/directory_contents.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
-import { encodeStartupState } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeStartupState } from "../../../../src/wire/messages/storage_codec.ts";
 import { CrashDisk } from "../../../kit/crash_disk.ts";
-import { newcomer } from "../../wire/wire_samples.ts";
+import { newcomer } from "../../../wire/wire_samples.ts";
 
 const PATH = "/data";
 const FILE = `${PATH}/newcomer`;

@@ -7,7 +7,7 @@ import {
   DAMAGED_IDENTITY_FIX,
 } from "../../../../src/core/storage/storage_advice.ts";
 import { BadDataError, DeniedError } from "../../../../src/base/errors.ts";
-import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../../src/base/crypto/checksum.ts";
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { readMembership } from "../../../../src/core/storage/directory/identity_file.ts";

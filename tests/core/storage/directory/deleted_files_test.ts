@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
 import { FileError, type FileSystem } from "../../../../src/base/runtime/runtime.ts";
 import { unexpectedEntries } from "../../../../src/core/storage/directory/directory_steps.ts";
 import { removeTree } from "../../../../src/core/storage/directory/machine_directory.ts";
 import { MachineFiles } from "../../../../src/core/storage/directory/machine_files.ts";
-import { moveFiles } from "../../../../src/core/storage/repair/rejoin_directory.ts";
+import { moveFiles } from "../../../../src/server/repair/rejoin_directory.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const FUSE = ".fuse_hidden0000000400000001";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { foreignInstance } from "../../../../src/core/storage/directory/log_owner.ts";
-import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../../src/wire/messages/storage_codec.ts";
 import { bindingTo } from "../log/damaged_log.ts";
 import { SAMPLE_IDENTITY } from "../sample_identity.ts";
 

@@ -4,14 +4,14 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
-import { deleteQuarantinedData } from "../../../../src/core/storage/repair/quarantine.ts";
-import { resetDevelopmentDirectory } from "../../../../src/server/node/development_mode.ts";
+import { deleteQuarantinedData } from "../../../../src/server/repair/quarantine.ts";
+import { resetDevelopmentDirectory } from "../../../../src/server/node/options/development_mode.ts";
 import {
   LocalCluster,
   type LocalClusterOptions,
-} from "../../../../src/tools/cli/commands/demo/local_cluster.ts";
+} from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 const RELEASE = fileURLToPath(new URL("../../../testdata/formats/release-0.6.0", import.meta.url));

@@ -13,10 +13,7 @@ import {
   type Index,
   type Term,
 } from "../../../../src/base/types.ts";
-import {
-  encodeConfiguration,
-  type Identity,
-} from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeConfiguration, type Identity } from "../../../../src/wire/messages/storage_codec.ts";
 
 export const INTACT_ENTRIES = 3;
 

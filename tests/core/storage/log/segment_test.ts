@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { libraryText } from "../../../../src/base/advice.ts";
 import { DAMAGED_DIRECTORY_FIX } from "../../../../src/core/storage/storage_advice.ts";
 import { putUint32 } from "../../../../src/base/bytes.ts";
-import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../../src/base/crypto/checksum.ts";
 import { verifyRecords } from "../../../../src/core/storage/log/record.ts";
 import {
   POINT_BYTES,

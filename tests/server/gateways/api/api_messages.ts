@@ -1,6 +1,6 @@
 /** Raw HTTP/1.1 messages, which can hold paths and headers that `fetch` would change or refuse. */
 import assert from "node:assert/strict";
-import { fromByteString, toByteString } from "../../../../src/core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../../src/base/text/byte_string.ts";
 
 export interface RequestParts {
   readonly headers?: Readonly<Record<string, string>>;

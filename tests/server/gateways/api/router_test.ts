@@ -17,7 +17,7 @@ import {
   VALUE_BYTES_MAX,
   WATCH_PROGRESS_MS,
 } from "../../../../src/base/limits.ts";
-import { RequestIds } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import { RequestIds } from "../../../../src/wire/messages/command_id.ts";
 import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { ClusterCalls } from "../../../../src/server/gateways/api/cluster_calls.ts";
 import { PROBLEMS, unauthenticated } from "../../../../src/server/gateways/api/problems.ts";

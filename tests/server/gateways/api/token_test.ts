@@ -9,12 +9,12 @@ import { connect } from "node:tls";
 import { defineStateMachine, KeyValueClient, Raft, type StartOptions } from "../../../../mod.ts";
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { systemMachine } from "../../../../src/base/runtime/shared/system_machine.ts";
-import { SystemUserFiles } from "../../../../src/base/runtime/shared/files/system_user_files.ts";
+import { systemMachine } from "../../../../src/adapters/system_machine.ts";
+import { SystemUserFiles } from "../../../../src/cli/host/system_user_files.ts";
 import { signToken } from "../../../../src/server/gateways/api/bearer_token.ts";
 import { findFreePorts } from "../../../e2e/kit/free_ports.ts";
-import { FakeHost } from "../../../tools/cli/fake_host.ts";
-import { runLine } from "../../../tools/cli/run_line.ts";
+import { FakeHost } from "../../../cli/fake_host.ts";
+import { runLine } from "../../../cli/run_line.ts";
 import { type Answer, parseAnswer, requestBytes } from "./api_messages.ts";
 
 const LOOPBACK = { host: "127.0.0.1", port: 0 };

@@ -6,8 +6,8 @@ import { EtcdConnection } from "../../../../src/server/gateways/etcd/etcd_connec
 import type { EtcdGateway } from "../../../../src/server/gateways/etcd/etcd_gateway.ts";
 import { MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
-import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { LimitReports } from "../../../../src/core/driver/limit_reports.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ManualStream } from "../http/manual_stream.ts";
 import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/http2_peer.ts";

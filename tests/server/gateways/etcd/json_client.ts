@@ -3,9 +3,9 @@ import type { ResultSink } from "../../../../src/server/gateways/etcd/cluster/et
 import { type EtcdCalls, ServedCalls } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { handleGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
 import { ShutdownSignal } from "../../../../src/server/gateways/etcd/stopping.ts";
-import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
-import { fromJson, toJson } from "../../../../src/core/wire/protobuf/json.ts";
+import type { ResponseHeader } from "../../../../src/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../src/wire/protobuf/binary.ts";
+import { fromJson, toJson } from "../../../../src/wire/protobuf/json.ts";
 import { ManualCall } from "./manual_call.ts";
 import { StoreClient } from "./store_client.ts";
 

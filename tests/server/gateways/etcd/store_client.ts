@@ -14,20 +14,16 @@ import { EtcdError, GRPC_STATUS } from "../../../../src/server/gateways/etcd/etc
 import type { EtcdNode } from "../../../../src/server/gateways/etcd/cluster/etcd_node.ts";
 import { decodeNotification } from "../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
 import type { WatchHandle } from "../../../../src/core/state_machine/machine_watches.ts";
-import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
+import type { ResponseHeader } from "../../../../src/wire/etcd/key_value_messages.ts";
 import { ENTRY_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { NO_BUDGETS } from "../../../../src/base/runtime/memory_budgets.ts";
 import {
   decodeKvResult,
   encodeKvCommand,
   encodeKvQuery,
-} from "../../../../src/core/wire/messages/kv_codec.ts";
-import type {
-  KvCommand,
-  KvQuery,
-  KvWatch,
-} from "../../../../src/core/wire/messages/kv_messages.ts";
-import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
+} from "../../../../src/wire/key_value/kv_codec.ts";
+import type { KvCommand, KvQuery, KvWatch } from "../../../../src/wire/key_value/kv_messages.ts";
+import type { Sendable } from "../../../../src/wire/protobuf/message_type.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { Replica } from "../../../stores/key_value/watched_replica.ts";
 

@@ -6,14 +6,14 @@ import { EtcdPort } from "../../../../src/server/gateways/etcd/etcd_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import type { ByteStream, ListenOptions, Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { EtcdCall } from "../../../../src/tools/simulator/clients/etcd_call.ts";
 import {
   ETCD_PORT,
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { WatchRequest, WatchResponse } from "../../../../src/core/wire/etcd/watch_messages.ts";
+import { WatchRequest, WatchResponse } from "../../../../src/wire/etcd/watch_messages.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { encodePut } from "../../../kit/plain_put.ts";

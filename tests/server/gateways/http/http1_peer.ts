@@ -1,7 +1,7 @@
 import type { HttpExchange, HttpOptions } from "../../../../src/server/gateways/http/calls.ts";
 import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
-import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { LimitReports } from "../../../../src/core/driver/limit_reports.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ManualStream } from "./manual_stream.ts";
 

@@ -6,9 +6,9 @@ import process from "node:process";
 import { describe, it } from "node:test";
 import type { GrpcCall } from "../../../../src/server/gateways/http/calls.ts";
 import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
-import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { LimitReports } from "../../../../src/core/driver/limit_reports.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
 import { messageOf } from "./http2_peer.ts";
 
 const skip = "deno" in process.versions ? "a client of node:http2 may abort Deno" : false;

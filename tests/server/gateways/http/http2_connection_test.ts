@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_TIMEOUT_MS } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
-import { toText } from "../../../../src/base/runtime/escaped_text.ts";
+import { toText } from "../../../../src/base/text/escaped_text.ts";
 import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 import {
   blockOf,

@@ -11,7 +11,7 @@ import {
   WRITE_BUFFER_BYTES_MAX,
 } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
-import type { LimitName } from "../../../../src/core/observability/limit_reports.ts";
+import type { LimitName } from "../../../../src/core/driver/limit_reports.ts";
 import {
   blockOf,
   bytesOf,

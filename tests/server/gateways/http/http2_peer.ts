@@ -8,9 +8,9 @@ import type {
 import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { HeaderReader } from "../../../../src/server/gateways/http/http2/header_reader.ts";
-import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
-import type { LogFields } from "../../../../src/core/observability/logger.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { LimitReports } from "../../../../src/core/driver/limit_reports.ts";
+import type { LogFields } from "../../../../src/base/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ManualStream } from "./manual_stream.ts";
 import { drainMicrotasks } from "../../../kit/microtask_drain.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fromByteString } from "../../../../src/core/state_machine/byte_string.ts";
+import { fromByteString } from "../../../../src/base/text/byte_string.ts";
 import {
   type RequestHead,
   RequestReader,

@@ -5,14 +5,14 @@
  * @module
  */
 import { singleKeyRange } from "../../../../src/client/key_value/key_range.ts";
-import type { ClientRequest } from "../../../../src/core/wire/messages/client_messages.ts";
-import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
+import type { ClientRequest } from "../../../../src/wire/messages/client_messages.ts";
+import { encodeKvWatch } from "../../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvQuery,
   NO_CONDITION,
   PLAIN_RANGE,
-} from "../../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../../src/wire/key_value/kv_messages.ts";
 
 /** `read` and `write` are for the prefix `app/`. `rules` is the permission to change the rules. */
 export type Need = "nothing" | "read" | "write" | "readAll" | "operate" | "rules";

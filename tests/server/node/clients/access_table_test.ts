@@ -7,18 +7,18 @@ import {
   encodeOpenSession,
   makeOpenSessionId,
   makeRequestId,
-} from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+} from "../../../../src/wire/messages/command_id.ts";
 import { singleKeyRange } from "../../../../src/client/key_value/key_range.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
-import { REQUESTS } from "../../../../src/core/wire/messages/client_messages.ts";
-import type { Role } from "../../../../src/core/wire/messages/hello.ts";
-import { encodeKvCommand, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { REQUESTS } from "../../../../src/wire/messages/client_messages.ts";
+import type { Role } from "../../../../src/wire/messages/hello.ts";
+import { encodeKvCommand, encodeKvQuery } from "../../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvCommand,
   type KvQuery,
   PLAIN_RANGE,
-} from "../../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../../src/wire/key_value/kv_messages.ts";
 import { ROUTES } from "../../../../src/server/gateways/api/router.ts";
 import { etcdCalls } from "../../../../src/server/gateways/etcd/services/catalogue.ts";
 import {

@@ -10,7 +10,7 @@ import {
   SessionExpiredError,
 } from "../../../../src/base/errors.ts";
 import { CLIENT_REQUESTS_MAX } from "../../../../src/base/limits.ts";
-import type { ClientMessage } from "../../../../src/core/wire/messages/client_messages.ts";
+import type { ClientMessage } from "../../../../src/wire/messages/client_messages.ts";
 import { ServiceWorld } from "./client_service_world.ts";
 
 const change = { action: "add", id: 4, address: "n4:7238", instanceId: "" } as const;

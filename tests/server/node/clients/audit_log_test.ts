@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
-import { type LogFields, silentLogger } from "../../../../src/core/observability/logger.ts";
-import { encodeOperatorCall } from "../../../../src/core/wire/messages/operator_call.ts";
+import { type LogFields, silentLogger } from "../../../../src/base/logger.ts";
+import { encodeOperatorCall } from "../../../../src/wire/messages/operator_call.ts";
 import { AuditLog } from "../../../../src/server/node/clients/audit_log.ts";
 import type { LeaderRequests } from "../../../../src/server/node/clients/forwarder.ts";
 import { PORTS, TlsWorld } from "./tls_world.ts";

@@ -10,7 +10,7 @@ import {
 import { BACKUP_READS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { BackupSession } from "../../../../src/server/node/clients/backup_session.ts";
 import type { SnapshotReader } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
-import type { Consistency } from "../../../../src/core/wire/messages/client_messages.ts";
+import type { Consistency } from "../../../../src/wire/messages/client_messages.ts";
 import { metaOf } from "../../../core/storage/snapshots/snapshot_world.ts";
 
 const TOTAL_BYTES = 1_000;

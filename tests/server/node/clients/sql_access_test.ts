@@ -6,7 +6,7 @@ import type { RaftClient } from "../../../../src/client/raft_client.ts";
 import {
   encodeOperatorCall,
   type OperatorCall,
-} from "../../../../src/core/wire/messages/operator_call.ts";
+} from "../../../../src/wire/messages/operator_call.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";

@@ -10,7 +10,7 @@ import { Raft } from "../../../../mod.ts";
 import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
 import { ChangeInProgressError, NotLeaderError } from "../../../../src/base/errors.ts";
 import { AddressUpdater } from "../../../../src/server/node/cluster/address_updater.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
 import type { Configuration, Member } from "../../../../src/base/types.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";

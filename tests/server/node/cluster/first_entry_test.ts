@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { describe, it } from "node:test";
 import { Formation } from "../../../../src/server/node/cluster/formation.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
-import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeConfiguration } from "../../../../src/wire/messages/storage_codec.ts";
 
 const members = [1, 2, 3].map((id) => ({
   id,

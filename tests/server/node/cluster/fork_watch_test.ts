@@ -8,8 +8,8 @@ import {
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { SEED_PROBE_MS } from "../../../../src/base/limits.ts";
 import { RemovedError } from "../../../../src/server/node/cluster/removed_error.ts";
-import { recoverDirectory } from "../../../../src/core/storage/repair/recover_directory.ts";
-import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
+import { recoverDirectory } from "../../../../src/server/repair/recover_directory.ts";
+import { restoreDirectory } from "../../../../src/server/repair/restore_directory.ts";
 import { addressOf, MembershipWorld } from "./membership_world.ts";
 
 const SHOP = { clusterName: "shop" };

@@ -6,7 +6,7 @@ import {
   commonProtocol,
   type HelloPolicy,
 } from "../../../../src/server/node/cluster/hello_policy.ts";
-import type { Hello } from "../../../../src/core/wire/messages/hello.ts";
+import type { Hello } from "../../../../src/wire/messages/hello.ts";
 import { plainHello } from "../../../kit/plain_messages.ts";
 
 const CLUSTER = "0123456789abcdef0123456789abcdef";

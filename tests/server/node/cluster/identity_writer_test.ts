@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SPACE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
-import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import type { Identity } from "../../../../src/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 

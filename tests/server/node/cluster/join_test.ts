@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { cliFixLines, DeniedError } from "../../../../src/base/errors.ts";
 import { FOREIGN_TIMEOUT_MS, ForeignReplies } from "../../../../src/server/node/cluster/join.ts";
 import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
-import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
-import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import type { HelloReply } from "../../../../src/wire/messages/hello.ts";
+import type { Identity } from "../../../../src/wire/messages/storage_codec.ts";
 
 const OWN = { refusal: "none", clusterId: "own", clusterName: "raft", nodeId: 2 } as HelloReply;
 const FOREIGN = { ...OWN, refusal: "wrongCluster", clusterId: "other", nodeId: 7 } as HelloReply;

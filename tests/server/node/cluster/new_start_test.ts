@@ -1,7 +1,7 @@
 /** The advice for a node whose id is taken must never suggest removing a healthy node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { COPY_SETTINGS_FIX } from "../../../../src/base/server_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../../src/base/advice/server_advice.ts";
 import { cliFixLines } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";

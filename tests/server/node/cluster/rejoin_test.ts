@@ -6,10 +6,10 @@ import { readIdentity } from "../../../../src/core/storage/directory/identity_fi
 import {
   rejoinDirectory,
   type RejoinOutcome,
-} from "../../../../src/core/storage/repair/rejoin_directory.ts";
+} from "../../../../src/server/repair/rejoin_directory.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
-import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvQuery } from "../../../../src/wire/key_value/kv_codec.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 

@@ -1,7 +1,7 @@
 /** Tests that revisions, and therefore fencing tokens, keep increasing after a fork. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { nodeAddress } from "../../../tools/cli/node_lines.ts";
+import { nodeAddress } from "../../../cli/node_lines.ts";
 import { BackupWorld, SHARE } from "../../backup/backup_world.ts";
 
 const PLAIN = "--bootstrap --heartbeat 1s --election-timeout 3s";

@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { cliFixLines } from "../../../../src/base/errors.ts";
 import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
 import { type Configuration, configurationOf } from "../../../../src/base/types.ts";
-import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
-import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import type { HelloReply } from "../../../../src/wire/messages/hello.ts";
+import type { Identity } from "../../../../src/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 
 const TIMEOUT_MS = 900;

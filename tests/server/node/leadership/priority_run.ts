@@ -1,7 +1,7 @@
 /** The simulations of leader priorities. A seed selects the store, and whether there is a witness. */
 import assert from "node:assert/strict";
 import { LEADER_PRIORITIES, outranks } from "../../../../src/base/types.ts";
-import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
+import { notesOf } from "../../../../src/wire/messages/status_notes.ts";
 import { mixedWorkload } from "../../../../src/tools/simulator/clients/mixed_workload.ts";
 import type {
   SimulationSubject,

@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Raft, RaftMonitor, RaftPort } from "../../../../mod.ts";
 import { isLoopbackHost, splitAddress } from "../../../../src/base/address.ts";
-import { detectProcessUsage } from "../../../../src/base/runtime/detect.ts";
+import { detectProcessUsage } from "../../../../src/adapters/detect.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { loadSupervisor } from "../../../../src/server/library/optional_parts.ts";
 import { loadPages } from "../../../../src/server/library/raft_monitor.ts";
 import { saveTlsFlags } from "../../../../src/core/storage/directory/tls_settings_file.ts";
 import { WaitingWorld } from "../../../kit/waiting_world.ts";
-import { loadedCatalogue } from "../../../tools/cli/loaded_catalogue.ts";
-import { runLine } from "../../../tools/cli/run_line.ts";
+import { loadedCatalogue } from "../../../cli/loaded_catalogue.ts";
+import { runLine } from "../../../cli/run_line.ts";
 
 // Load all code first, because an import takes real time.
 const [usage] = await Promise.all([detectProcessUsage(), loadSupervisor(), loadPages()]);

@@ -4,11 +4,11 @@ import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
 import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
 import { clientService, Port } from "../../../../src/server/node/port/port.ts";
-import type { LogFields, Logger } from "../../../../src/core/observability/logger.ts";
+import type { LogFields, Logger } from "../../../../src/base/logger.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { HelloRefusedError } from "../../../../src/core/transport/peer_connection.ts";
-import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
-import { encodePeerMessage } from "../../../../src/core/wire/messages/peer_codec.ts";
+import type { Hello, HelloReply } from "../../../../src/wire/messages/hello.ts";
+import { encodePeerMessage } from "../../../../src/core/transport/peer_codec.ts";
 import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 import {
   dial,

@@ -15,12 +15,12 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import { HANDSHAKE_TIMEOUT_MS, HTTP_REQUEST_MS_MAX } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { servePages } from "../../../../src/server/pages/page_server.ts";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
 import type { TimerHandle } from "../../../../src/base/runtime/runtime.ts";
-import { SystemClock } from "../../../../src/base/runtime/system_clock.ts";
-import { Credentials } from "../../../../src/core/transport/credentials.ts";
-import { helloOfClient } from "../../../../src/core/transport/dial.ts";
-import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.ts";
+import { SystemClock } from "../../../../src/adapters/system_clock.ts";
+import { Credentials } from "../../../../src/wire/security/credentials.ts";
+import { helloOfClient } from "../../../../src/wire/connection/dial.ts";
+import { encodeHandshake } from "../../../../src/wire/messages/hello_codec.ts";
 import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
 import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
 

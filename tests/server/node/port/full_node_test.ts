@@ -5,16 +5,16 @@ import { preloadApiPort, preloadEtcdPort } from "../../../../src/server/library/
 import type { ByteStream, PeerCertificate } from "../../../../src/base/runtime/runtime.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
-import { helloOfClient } from "../../../../src/core/transport/dial.ts";
-import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
-import type { Role } from "../../../../src/core/wire/messages/hello.ts";
-import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.ts";
+import { helloOfClient } from "../../../../src/wire/connection/dial.ts";
+import type { HealthVerdict } from "../../../../src/wire/messages/health_verdict.ts";
+import type { Role } from "../../../../src/wire/messages/hello.ts";
+import { encodeHandshake } from "../../../../src/wire/messages/hello_codec.ts";
 import {
   API_PORT,
   ETCD_PORT,
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { LineWorld } from "../../../tools/cli/line_world.ts";
+import { LineWorld } from "../../../cli/line_world.ts";
 
 await Promise.all([preloadApiPort(), preloadEtcdPort()]);
 

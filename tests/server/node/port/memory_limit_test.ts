@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CLIENTS_HELD_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { type BufferHolder, MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
-import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
+import { LimitReports } from "../../../../src/core/driver/limit_reports.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 
 const TENTH = CLIENTS_HELD_BYTES_MAX / 10;

@@ -4,15 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { NodeCertificate } from "../../../../src/server/node/port/node_certificate.ts";
-import { silentLogger } from "../../../../src/core/observability/logger.ts";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
+import { silentLogger } from "../../../../src/base/logger.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
 import type {
   CertificateFacts,
   Runtime,
   TlsFacts,
   TlsOptions,
 } from "../../../../src/base/runtime/runtime.ts";
-import type { TlsSource } from "../../../../src/core/transport/credentials.ts";
+import type { TlsSource } from "../../../../src/wire/security/credentials.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

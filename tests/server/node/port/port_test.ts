@@ -10,16 +10,16 @@ import {
 } from "../../../../src/base/limits.ts";
 import type { ConnectionBounds } from "../../../../src/server/node/port/connection_limits.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
-import type { LogFields } from "../../../../src/core/observability/logger.ts";
+import type { LogFields } from "../../../../src/base/logger.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { InboundConnection } from "../../../../src/core/transport/transport.ts";
 import {
   CHECKSUM_OFFSET,
   HELLO_FRAME_BYTES_MAX,
   sealFrame,
-} from "../../../../src/core/wire/format/frame.ts";
-import { writeTlsRefusal } from "../../../../src/core/transport/tls_refusal.ts";
-import { encodePeerMessage } from "../../../../src/core/wire/messages/peer_codec.ts";
+} from "../../../../src/wire/format/frame.ts";
+import { writeTlsRefusal } from "../../../../src/wire/connection/tls_refusal.ts";
+import { encodePeerMessage } from "../../../../src/core/transport/peer_codec.ts";
 import {
   dial,
   helloFrom,
@@ -28,7 +28,7 @@ import {
   replyOf,
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
-import { frameHeader } from "../../../core/wire/wire_samples.ts";
+import { frameHeader } from "../../../wire/wire_samples.ts";
 
 const HELLO = encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) });
 

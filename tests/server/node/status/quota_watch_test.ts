@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { QuotaWatch } from "../../../../src/server/node/status/quota_watch.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
-import type { KvCommand } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
+import type { KvCommand } from "../../../../src/wire/key_value/kv_messages.ts";
 import { plainPut } from "../../../kit/plain_put.ts";
 
 const FULL = "The store is full, and rejects writes";

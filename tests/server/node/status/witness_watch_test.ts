@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNKNOWN_WITNESS, WitnessWatch } from "../../../../src/server/node/status/witness_watch.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
-import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
+import { memberOf, statusOf } from "../../../cli/fake_status.ts";
 
 interface Seen {
   readonly promotions?: NodeId[];

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
-import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
+import { notesOf } from "../../../../src/wire/messages/status_notes.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { DiskCall } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";

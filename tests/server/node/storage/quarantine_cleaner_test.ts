@@ -4,14 +4,14 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/core/storage/directory/identity_file.ts";
-import { beginQuarantine } from "../../../../src/core/storage/repair/quarantine.ts";
-import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { beginQuarantine } from "../../../../src/server/repair/quarantine.ts";
+import type { Identity } from "../../../../src/wire/messages/storage_codec.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
-import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
+import { notesOf } from "../../../../src/wire/messages/status_notes.ts";
 import {
   findSnapshots,
   newestSnapshot,
-} from "../../../../src/core/storage/inspection/directory_contents.ts";
+} from "../../../../src/server/inspection/directory_contents.ts";
 import { snapshotPath } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
 import {
   copySnapshot,

@@ -5,13 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { KeyValueClient, Raft } from "../../../../mod.ts";
-import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
-import { withTlsFlags } from "../../../../src/base/tls_advice.ts";
+import { detectRuntime } from "../../../../src/adapters/detect.ts";
+import { withTlsFlags } from "../../../../src/base/advice/tls_advice.ts";
 import { clusterStateOf } from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { readTlsFlags } from "../../../../src/core/storage/directory/tls_settings_file.ts";
-import { resetToJoiner } from "../../../../src/core/storage/repair/quarantine.ts";
-import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_directory.ts";
+import { resetToJoiner } from "../../../../src/server/repair/quarantine.ts";
+import { rejoinDirectory } from "../../../../src/server/repair/rejoin_directory.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
 
 const runtime = await detectRuntime();

@@ -6,7 +6,7 @@ import {
   machineName,
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
+import type { LiveView } from "../../../../src/wire/pages/live_view.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 class WatchedWorld extends ClusterWorld {

@@ -5,8 +5,8 @@ import { Raft } from "../../../../src/server/library/raft.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watcher.ts";
 import { witnessViewFields } from "../../../../src/server/pages/feeds/live_witness.ts";
-import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
-import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
+import type { LiveView } from "../../../../src/wire/pages/live_view.ts";
+import { memberOf, statusOf } from "../../../cli/fake_status.ts";
 import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts";
 
 const POLLS_MAX = 100;

@@ -12,8 +12,8 @@ import type {
   LiveKey,
   LiveLevel,
   LiveLocks,
-} from "../../../../src/core/wire/messages/live_keys.ts";
-import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
+} from "../../../../src/wire/pages/live_keys.ts";
+import type { LiveView } from "../../../../src/wire/pages/live_view.ts";
 import { BrowserPages } from "../../../../src/server/pages/browser_pages.ts";
 import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watcher.ts";
 import { fetchPage } from "../../../../src/server/pages/fetch_handler.ts";

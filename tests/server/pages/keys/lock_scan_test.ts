@@ -4,10 +4,10 @@ import { LIST_ITEMS_MAX } from "../../../../src/base/limits.ts";
 import { prefixRange } from "../../../../src/client/key_value/key_range.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import type { Proposer } from "../../../../src/client/proposer.ts";
-import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import type { KvRangeResult } from "../../../../src/core/wire/messages/kv_messages.ts";
-import { decodeKvQuery } from "../../../../src/core/wire/messages/kv_request_decoder.ts";
-import type { LiveLocks } from "../../../../src/core/wire/messages/live_keys.ts";
+import { decodeKvResult, encodeKvQuery } from "../../../../src/wire/key_value/kv_codec.ts";
+import type { KvRangeResult } from "../../../../src/wire/key_value/kv_messages.ts";
+import { decodeKvQuery } from "../../../../src/wire/key_value/kv_request_decoder.ts";
+import type { LiveLocks } from "../../../../src/wire/pages/live_keys.ts";
 import { KeyNames } from "../../../../src/server/pages/keys/key_names.ts";
 import { scanLocks } from "../../../../src/server/pages/keys/lock_scan.ts";
 import { EntryPages, HEAP } from "../../../../src/stores/key_value/entry_pages.ts";
@@ -15,7 +15,7 @@ import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.
 import { KeyValueTable, NO_ENTRY } from "../../../../src/stores/key_value/key_value_table.ts";
 import { allChunks, asyncChunks } from "../../../core/state_machine/async_chunks.ts";
 import { bytes, textOf } from "../../../stores/key_value/watched_replica.ts";
-import { StoreProposer } from "../../../tools/cli/store_proposer.ts";
+import { StoreProposer } from "../../../cli/store_proposer.ts";
 
 const RECORD = JSON.stringify({ state: "done", by: "ada", attempts: 1, failures: 0 });
 

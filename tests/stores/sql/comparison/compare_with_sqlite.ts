@@ -3,8 +3,8 @@
  * result. docs/reference/sql.md lists each exempt difference under "Differences from SQLite".
  */
 import assert from "node:assert/strict";
-import { prepareNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
-import type { NativeDatabase } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { prepareNative } from "../../../../src/adapters/process/node_sqlite.ts";
+import type { NativeDatabase } from "../../../../src/adapters/process/node_sqlite.ts";
 import { openNative } from "../../../../src/stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../src/stores/sql/text/sql_error.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";

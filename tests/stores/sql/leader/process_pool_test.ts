@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { collectGarbage } from "../../../../src/base/runtime/shared/process/collect_garbage.ts";
+import { collectGarbage } from "../../../../src/adapters/process/collect_garbage.ts";
 import { ProcessPool } from "../../../../src/stores/sql/leader/process_pool.ts";
 import type {
   PipelineCall,

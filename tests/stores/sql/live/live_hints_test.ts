@@ -1,7 +1,7 @@
 /** Compares the hints for real SQLite pages and traces with the results that have really changed. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { loadSqlite, prepareNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite, prepareNative } from "../../../../src/adapters/process/node_sqlite.ts";
 import { LiveHints } from "../../../../src/stores/sql/live/live_hints.ts";
 import { keyOfText, tracedKeys } from "../../../../src/stores/sql/live/live_keys.ts";
 import { SqlQuery } from "../../../../src/stores/sql/live/live_query.ts";

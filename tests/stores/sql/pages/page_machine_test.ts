@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../../src/base/crypto/checksum.ts";
 import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
 import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";

@@ -12,7 +12,7 @@ import {
 import {
   encodeOperatorCall,
   type OperatorCall,
-} from "../../../../src/core/wire/messages/operator_call.ts";
+} from "../../../../src/wire/messages/operator_call.ts";
 import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
 import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";

@@ -30,9 +30,9 @@ import {
   IMPORT_CHUNK_BYTES,
   PAGE_BYTES,
 } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { sqlFailure } from "../../../../src/tools/cli/commands/sql/sql_failure.ts";
-import { uploadDatabase } from "../../../../src/tools/cli/commands/sql/upload_database.ts";
-import { CommandFailure } from "../../../../src/tools/cli/errors/exit_codes.ts";
+import { sqlFailure } from "../../../../src/cli/commands/sql/sql_failure.ts";
+import { uploadDatabase } from "../../../../src/cli/commands/sql/database/upload_database.ts";
+import { CommandFailure } from "../../../../src/cli/errors/exit_codes.ts";
 import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import {
   pauseRandomly,

@@ -2,7 +2,7 @@
  * Runs the clients and checkers for SQL and for keys on one simulated cluster. In addition to the
  * faults of `simulateSql`, nodes crash during saves, rebuild their files, and upgrade from format 11.
  */
-import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { crc32 } from "../../../../src/base/crypto/checksum.ts";
 import type { PersistentContext } from "../../../../src/core/state_machine/persistent_state_machine.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import type { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";

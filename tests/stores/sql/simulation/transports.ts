@@ -4,7 +4,7 @@
  * arrived, and the node that forwards its request can be killed.
  */
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
-import { fromByteString, toByteString } from "../../../../src/core/state_machine/byte_string.ts";
+import { fromByteString, toByteString } from "../../../../src/base/text/byte_string.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { createCallSender } from "../../../../src/server/sql/send_call.ts";
 import type { SubjectContext, Worker } from "../../../../src/tools/simulator/clients/workload.ts";

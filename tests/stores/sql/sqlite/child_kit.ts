@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite } from "../../../../src/adapters/process/node_sqlite.ts";
 import { pageChecksum } from "../../../../src/stores/sql/pages/page_change.ts";
 import { PageCheck } from "../../../../src/stores/sql/pages/page_check.ts";
 import type { PageCheckSettings } from "../../../../src/stores/sql/protocol/block_checksums.ts";

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import process from "node:process";
-import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite } from "../../../../src/adapters/process/node_sqlite.ts";
 import { Database } from "../../../../src/stores/sql/sqlite/database.ts";
 import { Stream } from "../../../../src/stores/sql/sqlite/stream.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { parseShortage } from "../../../../src/base/runtime/shared/process/memory_shortage.ts";
+import { parseShortage } from "../../../../src/adapters/process/memory_shortage.ts";
 import { MIB } from "../../../kit/manual_memory.ts";
 import { needsLinux } from "../../../kit/tools.ts";
 import { Child, skip as lacksSqlite, withChild } from "./child_kit.ts";

@@ -5,7 +5,7 @@ import {
   loadSqlite,
   type NativeDatabase,
   prepareNative,
-} from "../../../../src/base/runtime/shared/node_sqlite.ts";
+} from "../../../../src/adapters/process/node_sqlite.ts";
 import { openNative } from "../../../../src/stores/sql/sqlite/open_native.ts";
 import { skip } from "./child_kit.ts";
 

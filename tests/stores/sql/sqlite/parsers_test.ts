@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { loadSqlite, prepareNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite, prepareNative } from "../../../../src/adapters/process/node_sqlite.ts";
 import { bindArguments } from "../../../../src/stores/sql/sqlite/bind_arguments.ts";
 import { decodeTask, encodeTask, FrameReader } from "../../../../src/stores/sql/sqlite/frames.ts";
 import { decodeRequests } from "../../../../src/stores/sql/sqlite/requests.ts";

@@ -1,7 +1,7 @@
 /** On Node.js and Deno, only the garbage collector frees a statement and its arguments. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { NativeStatement } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import type { NativeStatement } from "../../../../src/adapters/process/node_sqlite.ts";
 import { MIB } from "../../../../src/stores/sql/sqlite/child_limits.ts";
 import { StatementCache } from "../../../../src/stores/sql/sqlite/statement_cache.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { loadSqlite, queryNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import { loadSqlite, queryNative } from "../../../../src/adapters/process/node_sqlite.ts";
 import { defineVectorFunctions } from "../../../../src/stores/sql/sqlite/vector_functions.ts";
 import {
   readVectorIndex,

@@ -15,9 +15,9 @@ import type {
   LiveMember,
   LiveView,
   LiveWitness,
-} from "../../../../src/core/wire/messages/live_view.ts";
-import type { ShownMessage } from "../../../../src/core/wire/messages/node_activity.ts";
-import { memberOf, statusOf } from "../../cli/fake_status.ts";
+} from "../../../../src/wire/pages/live_view.ts";
+import type { ShownMessage } from "../../../../src/wire/messages/node_activity.ts";
+import { memberOf, statusOf } from "../../../cli/fake_status.ts";
 
 export interface MockOptions {
   readonly members?: number;

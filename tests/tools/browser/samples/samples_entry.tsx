@@ -14,7 +14,7 @@ import { Logs } from "../../../../src/tools/browser/parts/logs.tsx";
 import { Notice } from "../../../../src/tools/browser/parts/notice.tsx";
 import { Panel } from "../../../../src/tools/browser/parts/panel.tsx";
 import type { Picture } from "../../../../src/tools/browser/parts/picture.ts";
-import { Ring } from "../../../../src/tools/browser/parts/ring.tsx";
+import { Ring } from "../../../../src/tools/browser/parts/ring/ring.tsx";
 import { pictureSentence } from "../../../../src/tools/browser/parts/sentences.ts";
 import { pictures } from "./pictures.ts";
 import "../../../../src/tools/browser/parts/theme.css";

@@ -10,7 +10,7 @@ import { buildReport } from "../../../../src/tools/incident/report/build_report.
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { BLACK_BOX_FILE } from "../../../../src/core/storage/directory/data_directory.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 const SEEDS_MAX = 100;

@@ -11,13 +11,13 @@ import {
   toSortedJson,
   WatchRule,
 } from "../../../../src/tools/simulator/checkers/watch_rule.ts";
-import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import { encodeKvCommand } from "../../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvChange,
   type KvCommand,
   type KvLifetime,
   NO_CONDITION,
-} from "../../../../src/core/wire/messages/kv_messages.ts";
+} from "../../../../src/wire/key_value/kv_messages.ts";
 import { plainPut } from "../../../kit/plain_put.ts";
 
 const encoder = new TextEncoder();

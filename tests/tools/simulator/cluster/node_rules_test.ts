@@ -7,7 +7,7 @@ import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { NodeRules } from "../../../../src/tools/simulator/cluster/node_rules.ts";
 import { NodeWatch } from "../../../../src/tools/simulator/cluster/node_watch.ts";
 import { configurationOf, EntryKind } from "../../../../src/base/types.ts";
-import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeConfiguration } from "../../../../src/wire/messages/storage_codec.ts";
 import { appendEntries } from "../../../kit/core_messages.ts";
 
 /** The configuration entry of a single-node cluster. */

@@ -10,7 +10,7 @@ import {
   type MemberProbeResult,
 } from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
-import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
+import type { HealthVerdict } from "../../../../src/wire/messages/health_verdict.ts";
 import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
 import type { FleetMachine } from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
 import type { HealthContext } from "./health_context.ts";

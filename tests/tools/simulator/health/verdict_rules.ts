@@ -4,7 +4,7 @@
  * @module
  */
 import { majority } from "../../../../src/core/consensus/quorum.ts";
-import type { ActionCode } from "../../../../src/core/wire/messages/health_verdict.ts";
+import type { ActionCode } from "../../../../src/wire/messages/health_verdict.ts";
 import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
 import { type HealthContext, WRITE_MS_MAX } from "./health_context.ts";

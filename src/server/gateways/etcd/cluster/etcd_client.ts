@@ -10,8 +10,8 @@ import type {
   KvResult,
   KvTransaction,
   KvWatch,
-} from "../../../../core/wire/messages/kv_messages.ts";
-import type { ResponseHeader } from "../../../../core/wire/etcd/key_value_messages.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
+import type { ResponseHeader } from "../../../../wire/etcd/key_value_messages.ts";
 import type { EtcdError } from "../etcd_error.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";

@@ -10,7 +10,7 @@ import type {
   KvLease,
   KvLeaseGrant,
   KvLeaseGrantAs,
-} from "../../../../core/wire/messages/kv_messages.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { type Abortable, catchUp, type EtcdClient } from "./etcd_client.ts";
 import { expectResult } from "./refusal.ts";

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../../../base/assert.ts";
 import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
-import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
+import type { NodeReadings } from "../../../../core/driver/node_readings.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import type { ClientAuthorizer } from "../../../node/clients/access_control.ts";
 import type { AuditLog } from "../../../node/clients/audit_log.ts";

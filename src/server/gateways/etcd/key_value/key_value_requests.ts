@@ -20,7 +20,7 @@ import type {
   ResponseOp,
   TxnRequest,
   TxnResponse,
-} from "../../../../core/wire/etcd/key_value_messages.ts";
+} from "../../../../wire/etcd/key_value_messages.ts";
 import type {
   KvCompare,
   KvCompareOperand,
@@ -37,9 +37,9 @@ import type {
   KvRangeResult,
   KvTransaction,
   KvTransactionResult,
-} from "../../../../core/wire/messages/kv_messages.ts";
-import type { EncodedItems } from "../../../../core/wire/protobuf/encoded_items.ts";
-import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
+import type { EncodedItems } from "../../../../wire/protobuf/encoded_items.ts";
+import type { Sendable } from "../../../../wire/protobuf/message_type.ts";
 import { unreachable } from "../../../../base/assert.ts";
 
 /** Maps the etcd lease ids in a request to the lease ids of the key-value store. */

@@ -13,8 +13,8 @@
  */
 import { RANGES_HELD_BYTES_MAX, RANGES_PARALLEL_MAX } from "../../../../base/limits.ts";
 import { nextTurn, sleep } from "../../../../base/runtime/next_turn.ts";
-import { toByteString } from "../../../../core/state_machine/byte_string.ts";
-import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
+import { toByteString } from "../../../../base/text/byte_string.ts";
+import type { KvRange } from "../../../../wire/key_value/kv_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import type { FoundRange } from "./key_value_requests.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";

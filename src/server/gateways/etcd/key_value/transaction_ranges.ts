@@ -14,7 +14,7 @@ import type {
   KvRange,
   KvTransaction,
   KvTransactionResult,
-} from "../../../../core/wire/messages/kv_messages.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
 import { isCutShort } from "../../../../stores/key_value/key_value_range.ts";
 import { writtenKeys } from "../../../../stores/key_value/key_value_transaction.ts";
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";

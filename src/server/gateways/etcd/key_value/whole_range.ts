@@ -15,15 +15,15 @@ import {
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import { endOfRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import { comparatorForOrder, responseBytes } from "../../../../stores/key_value/key_value_range.ts";
-import { type KeyValue, RangeResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import { type KeyValue, RangeResponse } from "../../../../wire/etcd/key_value_messages.ts";
 import type {
   KvEntry,
   KvKeys,
   KvRange,
   KvRangeResult,
-} from "../../../../core/wire/messages/kv_messages.ts";
-import { encodeMessage } from "../../../../core/wire/protobuf/binary.ts";
-import { EncodedItems } from "../../../../core/wire/protobuf/encoded_items.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
+import { encodeMessage } from "../../../../wire/protobuf/binary.ts";
+import { EncodedItems } from "../../../../wire/protobuf/encoded_items.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";

@@ -6,12 +6,8 @@
 import { ProtocolError } from "../../../../base/errors.ts";
 import { GRPC_MESSAGE_BYTES_MAX } from "../../../../base/limits.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
-import {
-  decodeMessage,
-  encodeChunks,
-  encodeMessage,
-} from "../../../../core/wire/protobuf/binary.ts";
-import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { decodeMessage, encodeChunks, encodeMessage } from "../../../../wire/protobuf/binary.ts";
+import type { MessageType, Sendable } from "../../../../wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { toEtcdError } from "../cluster/refusal.ts";

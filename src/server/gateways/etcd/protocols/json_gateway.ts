@@ -8,8 +8,8 @@
  * @module
  */
 import { ProtocolError } from "../../../../base/errors.ts";
-import { fromJson, parseJson } from "../../../../core/wire/protobuf/json.ts";
-import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { fromJson, parseJson } from "../../../../wire/protobuf/json.ts";
+import type { MessageType, Sendable } from "../../../../wire/protobuf/message_type.ts";
 import {
   type HttpExchange,
   type HttpResponse,

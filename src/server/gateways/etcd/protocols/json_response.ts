@@ -8,9 +8,9 @@
  * @module
  */
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
-import { encodeChunks } from "../../../../core/wire/protobuf/binary.ts";
-import { hasLargeValue, jsonChunks, toJson } from "../../../../core/wire/protobuf/json.ts";
-import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { encodeChunks } from "../../../../wire/protobuf/binary.ts";
+import { hasLargeValue, jsonChunks, toJson } from "../../../../wire/protobuf/json.ts";
+import type { MessageType, Sendable } from "../../../../wire/protobuf/message_type.ts";
 import { totalLength } from "../../http/exchange.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { etcdError } from "../etcd_error.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { decodeMessage } from "../../../../core/wire/protobuf/binary.ts";
-import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { decodeMessage } from "../../../../wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { ResponseWait, type UnaryCall } from "../etcd_calls.ts";
 

@@ -9,8 +9,8 @@ import {
   AuthStatusRequest,
   AuthStatusResponse,
   Empty,
-} from "../../../../core/wire/etcd/cluster_messages.ts";
-import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+} from "../../../../wire/etcd/cluster_messages.ts";
+import { HeaderResponse } from "../../../../wire/etcd/key_value_messages.ts";
 import { type EtcdCalls, unary, type UnaryCall } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 import { unsupported } from "./unsupported.ts";

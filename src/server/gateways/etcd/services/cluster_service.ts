@@ -4,11 +4,8 @@
  *
  * @module
  */
-import {
-  MemberListRequest,
-  MemberListResponse,
-} from "../../../../core/wire/etcd/cluster_messages.ts";
-import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { MemberListRequest, MemberListResponse } from "../../../../wire/etcd/cluster_messages.ts";
+import type { MessageValue, Sendable } from "../../../../wire/protobuf/message_type.ts";
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { requireAdministration } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import { HeaderResponse } from "../../../../wire/etcd/key_value_messages.ts";
 import {
   CampaignRequest,
   CampaignResponse,
@@ -13,9 +13,9 @@ import {
   LeaderResponse,
   ProclaimRequest,
   ResignRequest,
-} from "../../../../core/wire/etcd/recipe_messages.ts";
+} from "../../../../wire/etcd/recipe_messages.ts";
 import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
-import type { KvEntry } from "../../../../core/wire/messages/kv_messages.ts";
+import type { KvEntry } from "../../../../wire/key_value/kv_messages.ts";
 import {
   type EtcdCalls,
   type RequestStream,

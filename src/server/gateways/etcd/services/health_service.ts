@@ -5,10 +5,7 @@
  * @module
  */
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
-import {
-  HealthCheckRequest,
-  HealthCheckResponse,
-} from "../../../../core/wire/etcd/cluster_messages.ts";
+import { HealthCheckRequest, HealthCheckResponse } from "../../../../wire/etcd/cluster_messages.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import {
   type EtcdCalls,

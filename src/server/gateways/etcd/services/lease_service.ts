@@ -8,7 +8,7 @@
  */
 import { KEEP_ALIVES_AT_ONCE, LEASES_MAX, TTL_MS_MAX } from "../../../../base/limits.ts";
 import type { Index } from "../../../../base/types.ts";
-import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
+import { HeaderResponse } from "../../../../wire/etcd/key_value_messages.ts";
 import {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -19,10 +19,10 @@ import {
   LeaseRevokeRequest,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
-} from "../../../../core/wire/etcd/lease_messages.ts";
-import { parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
-import type { KvLease } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+} from "../../../../wire/etcd/lease_messages.ts";
+import { parseEtcdId } from "../../../../wire/key_value/etcd_id.ts";
+import type { KvLease } from "../../../../wire/key_value/kv_messages.ts";
+import type { Sendable } from "../../../../wire/protobuf/message_type.ts";
 import { catchUp, type EtcdClient, type ValidResult } from "../cluster/etcd_client.ts";
 import { grantLease } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";

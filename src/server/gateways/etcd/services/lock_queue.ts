@@ -24,7 +24,7 @@ import {
   type KvRange,
   type KvTransaction,
   PLAIN_RANGE,
-} from "../../../../core/wire/messages/kv_messages.ts";
+} from "../../../../wire/key_value/kv_messages.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { grantLease, toStoreLeaseId } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";

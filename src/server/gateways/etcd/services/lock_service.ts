@@ -5,12 +5,8 @@
  * @module
  */
 import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
-import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
-import {
-  LockRequest,
-  LockResponse,
-  UnlockRequest,
-} from "../../../../core/wire/etcd/recipe_messages.ts";
+import { HeaderResponse } from "../../../../wire/etcd/key_value_messages.ts";
+import { LockRequest, LockResponse, UnlockRequest } from "../../../../wire/etcd/recipe_messages.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { checkKey } from "./key_value_service.ts";

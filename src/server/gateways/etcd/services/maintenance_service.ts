@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
+import type { NodeReadings } from "../../../../core/driver/node_readings.ts";
 import { HASH_SEED, hashBytes, hashInteger } from "../../../../core/state_machine/content_hash.ts";
 import { endOfRange, prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { Index, NodeId } from "../../../../base/types.ts";
@@ -18,17 +18,17 @@ import {
   MoveLeaderRequest,
   StatusRequest,
   StatusResponse,
-} from "../../../../core/wire/etcd/cluster_messages.ts";
-import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
-import { type KvKeys, PLAIN_RANGE } from "../../../../core/wire/messages/kv_messages.ts";
-import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+} from "../../../../wire/etcd/cluster_messages.ts";
+import { HeaderResponse } from "../../../../wire/etcd/key_value_messages.ts";
+import { type KvKeys, PLAIN_RANGE } from "../../../../wire/key_value/kv_messages.ts";
+import type { MessageValue, Sendable } from "../../../../wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { requireAdministration } from "../cluster/node_administration.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { unsupported, unsupportedStream } from "./unsupported.ts";
-import { isStuckAlarm } from "../../../../core/wire/messages/node_status.ts";
+import { isStuckAlarm } from "../../../../wire/messages/node_status.ts";
 
 export const MAINTENANCE_CALLS: EtcdCalls = {
   unary: {

@@ -8,10 +8,7 @@
  * @module
  */
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
-import {
-  RangeRequest,
-  RangeStreamResponse,
-} from "../../../../core/wire/etcd/key_value_messages.ts";
+import { RangeRequest, RangeStreamResponse } from "../../../../wire/etcd/key_value_messages.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";

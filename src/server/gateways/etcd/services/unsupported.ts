@@ -4,7 +4,7 @@
  * @module
  */
 import { ETCD_UNSUPPORTED, type EtcdUnsupported } from "../etcd_advice.ts";
-import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
+import { Empty } from "../../../../wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 

@@ -21,16 +21,16 @@ import {
   WATCH_REQUESTS_BYTES_MAX,
 } from "../../../../base/limits.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
-import { comesBefore } from "../../../../core/state_machine/byte_string.ts";
+import { comesBefore } from "../../../../base/text/byte_string.ts";
 import { isOneKey, isUnbounded, prefixRange } from "../../../../client/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import {
   type WatchCreateRequest,
   WatchRequest,
   WatchResponse,
-} from "../../../../core/wire/etcd/watch_messages.ts";
-import type { KvChange, KvKeys, KvWatch } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+} from "../../../../wire/etcd/watch_messages.ts";
+import type { KvChange, KvKeys, KvWatch } from "../../../../wire/key_value/kv_messages.ts";
+import type { Sendable } from "../../../../wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";

@@ -11,7 +11,7 @@
 import { WATCH_MISSED_REVISIONS_MAX, WATCHED_REVISION_BYTES_MAX } from "../../../../base/limits.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import type { Index } from "../../../../base/types.ts";
-import type { KvChange, KvChanges, KvWatch } from "../../../../core/wire/messages/kv_messages.ts";
+import type { KvChange, KvChanges, KvWatch } from "../../../../wire/key_value/kv_messages.ts";
 import type { EtcdClient, OpenWatch, ValidResult, WatchListener } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 

@@ -8,10 +8,10 @@
  */
 import { joinBytes } from "../../../../base/bytes.ts";
 import type { LeaseIds } from "../../../../core/state_machine/lease_ids.ts";
-import { type Event, WatchResponse } from "../../../../core/wire/etcd/watch_messages.ts";
-import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
-import { encodeMessage } from "../../../../core/wire/protobuf/binary.ts";
-import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
+import { type Event, WatchResponse } from "../../../../wire/etcd/watch_messages.ts";
+import type { KvChange } from "../../../../wire/key_value/kv_messages.ts";
+import { encodeMessage } from "../../../../wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../wire/protobuf/message_type.ts";
 import type { SharedFields } from "../etcd_calls.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
 

@@ -16,7 +16,7 @@ import {
 } from "../../../../base/limits.ts";
 import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";
-import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
+import { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import { bytesToAdmit, type LargeRequest } from "../../../node/port/large_requests.ts";
 import type { HttpClient, HttpOptions, HttpProtocol, LazyChunk } from "../calls.ts";
 import { type ExchangeOwner, Http1Exchange } from "./http1_exchange.ts";

@@ -5,7 +5,7 @@
  */
 import { toBytes } from "../../../../base/checks.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
-import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
+import type { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import type {
   BodyPart,
   ExchangeListener,

@@ -13,7 +13,7 @@
  * @module
  */
 import { getUint32BigEndian } from "../../../../base/bytes.ts";
-import { counted } from "../../../../base/counted.ts";
+import { counted } from "../../../../base/text/counted.ts";
 import { ErrorCode, Http2Error, protocolError } from "./http2_error.ts";
 
 export const FrameType = {

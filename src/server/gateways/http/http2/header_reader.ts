@@ -8,7 +8,7 @@
  * @module
  */
 import { HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
-import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { toByteString } from "../../../../base/text/byte_string.ts";
 import { STATIC_TABLE } from "./header_tables.ts";
 import { ErrorCode, Http2Error } from "./http2_error.ts";
 import { readHuffman } from "./huffman.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
+import type { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import { STATIC_TABLE } from "./header_tables.ts";
 
 /** Prefix bits of a literal field that is added, or not added, to the dynamic table. */

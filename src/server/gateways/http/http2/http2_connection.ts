@@ -26,7 +26,7 @@ import {
   STOP_TIMEOUT_MS,
   UNREAD_MS_MAX,
 } from "../../../../base/limits.ts";
-import type { LimitName } from "../../../../core/observability/limit_reports.ts";
+import type { LimitName } from "../../../../core/driver/limit_reports.ts";
 import { bytesToAdmit, LARGE_BODY_BYTES } from "../../../node/port/large_requests.ts";
 import type { ByteStream, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LimitName } from "../../../../core/observability/limit_reports.ts";
+import type { LimitName } from "../../../../core/driver/limit_reports.ts";
 
 /** Error codes for GOAWAY and RST_STREAM frames. */
 export const ErrorCode = {

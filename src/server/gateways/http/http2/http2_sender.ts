@@ -11,7 +11,7 @@
 import { putUint32BigEndian } from "../../../../base/bytes.ts";
 import { Fifo } from "../../../../base/collections/fifo.ts";
 import type { ByteStream, Clock } from "../../../../base/runtime/runtime.ts";
-import { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
+import { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import { Flag, FRAME_HEADER_BYTES, FrameType, PAYLOAD_BYTES_MAX } from "./frames.ts";
 import { HeaderWriter } from "./header_writer.ts";
 import type { ErrorCode } from "./http2_error.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { toByteString } from "../../../../base/text/byte_string.ts";
 import { HUFFMAN_LENGTHS } from "./header_tables.ts";
 import { ErrorCode, Http2Error } from "./http2_error.ts";
 

@@ -6,7 +6,7 @@
  */
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useMemo } from "preact/hooks";
-import type { LiveCell, LiveRows } from "../../../../core/wire/messages/live_data.ts";
+import type { LiveCell, LiveRows } from "../../../../wire/pages/live_data.ts";
 import { Panel } from "../../parts/panel.tsx";
 import { Failure, type KeysProps, LoadStatus, useDocument } from "../keys/loaded.tsx";
 import { Name } from "../keys/navigation.tsx";

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { singleQuote } from "../../../../base/shell_quote.ts";
+import { singleQuote } from "../../../../base/text/shell_quote.ts";
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { LiveTables } from "../../../../core/wire/messages/live_data.ts";
+import type { LiveTables } from "../../../../wire/pages/live_data.ts";
 import { Command } from "../../parts/command.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";

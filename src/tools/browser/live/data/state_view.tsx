@@ -8,7 +8,7 @@
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import type { LiveState } from "../../../../core/wire/messages/live_data.ts";
+import type { LiveState } from "../../../../wire/pages/live_data.ts";
 import { Command } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { Value } from "../keys/key_view.tsx";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { LiveItem, LiveKey, ShownValue } from "../../../../core/wire/messages/live_keys.ts";
+import type { LiveItem, LiveKey, ShownValue } from "../../../../wire/pages/live_keys.ts";
 import { CopyButton } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { formatDuration, formatSize } from "../quantities.ts";

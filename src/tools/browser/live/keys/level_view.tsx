@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { LiveLevel } from "../../../../core/wire/messages/live_keys.ts";
+import type { LiveLevel } from "../../../../wire/pages/live_keys.ts";
 import { linkTo } from "../route.ts";
 import { DocumentLoader, type KeysProps } from "./loaded.tsx";
 import { Breadcrumbs, Name } from "./navigation.tsx";

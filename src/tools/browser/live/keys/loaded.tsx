@@ -6,9 +6,9 @@
  */
 import type { ComponentChildren, JSX } from "preact";
 import { useContext, useEffect, useMemo, useState } from "preact/hooks";
-import type { KeysFailure } from "../../../../core/wire/messages/live_keys.ts";
+import type { KeysFailure } from "../../../../wire/pages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
-import { formatTimeOfDay, TokenForm } from "../event_panels.tsx";
+import { formatTimeOfDay, TokenForm } from "../panels/event_panels.tsx";
 import { PageContext } from "../page_context.ts";
 import { linkTo, type Route } from "../route.ts";
 import { Name, PrefixForm } from "./navigation.tsx";

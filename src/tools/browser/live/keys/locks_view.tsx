@@ -4,10 +4,10 @@
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
-import type { LiveLock, LiveLocks } from "../../../../core/wire/messages/live_keys.ts";
+import type { LiveLock, LiveLocks } from "../../../../wire/pages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";
-import { formatTimeOfDay } from "../event_panels.tsx";
+import { formatTimeOfDay } from "../panels/event_panels.tsx";
 import { formatDuration } from "../quantities.ts";
 import { linkTo } from "../route.ts";
 import { DocumentLoader, type KeysProps } from "./loaded.tsx";

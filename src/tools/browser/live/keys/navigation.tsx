@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useContext } from "preact/hooks";
-import type { KeyLink } from "../../../../core/wire/messages/live_keys.ts";
+import type { KeyLink } from "../../../../wire/pages/live_keys.ts";
 import { PageContext } from "../page_context.ts";
 import { useRemembered } from "../remembered.ts";
 import { linkTo, type Route } from "../route.ts";

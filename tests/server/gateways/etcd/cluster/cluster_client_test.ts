@@ -13,8 +13,8 @@ import {
 } from "../../../../../src/base/errors.ts";
 import { ClusterClient } from "../../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
 import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulated_runtime.ts";
-import { encodeKvCommand, encodeKvResult } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { type KvCommand, PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { encodeKvCommand, encodeKvResult } from "../../../../../src/wire/key_value/kv_codec.ts";
+import { type KvCommand, PLAIN_RANGE } from "../../../../../src/wire/key_value/kv_messages.ts";
 import { NEWER_COMMAND } from "../../../../../src/base/message_text.ts";
 import { NO_BUDGETS } from "../../../../../src/base/runtime/memory_budgets.ts";
 import { drain } from "../../../../kit/microtask_drain.ts";

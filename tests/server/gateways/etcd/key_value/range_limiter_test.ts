@@ -4,15 +4,12 @@ import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols
 import { RANGES_HELD_BYTES_MAX, RANGES_PARALLEL_MAX } from "../../../../../src/base/limits.ts";
 import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
-import {
-  RangeRequest,
-  RangeResponse,
-} from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
-import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+import { RangeRequest, RangeResponse } from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../../src/wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../../src/wire/protobuf/message_type.ts";
 import { bytes, put } from "../../../../stores/key_value/watched_replica.ts";
 import { RangeLimiter } from "../../../../../src/server/gateways/etcd/key_value/range_limiter.ts";
-import { PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import { PLAIN_RANGE } from "../../../../../src/wire/key_value/kv_messages.ts";
 import { StoreClient } from "../store_client.ts";
 
 const KEYS = 50;

@@ -9,8 +9,8 @@ import { EtcdError, GRPC_STATUS } from "../../../../../src/server/gateways/etcd/
 import { handleGrpc } from "../../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
 import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import { ShutdownSignal } from "../../../../../src/server/gateways/etcd/stopping.ts";
-import { PutRequest, PutResponse } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
+import { PutRequest, PutResponse } from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../../src/wire/protobuf/binary.ts";
 import { ManualCall } from "../manual_call.ts";
 import { StoreClient } from "../store_client.ts";
 

@@ -17,8 +17,8 @@ import {
   PutResponse,
   RangeRequest,
   RangeResponse,
-} from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { WatchRequest, WatchResponse } from "../../../../../src/core/wire/etcd/watch_messages.ts";
+} from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { WatchRequest, WatchResponse } from "../../../../../src/wire/etcd/watch_messages.ts";
 import { Http1Peer, post } from "../../http/http1_peer.ts";
 
 /** A gateway with stubbed calls and no store, plus an HTTP client. */

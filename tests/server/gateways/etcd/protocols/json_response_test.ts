@@ -3,10 +3,10 @@ import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
 import { MemoryBudgets } from "../../../../../src/base/runtime/memory_budgets.ts";
 import { UnsentResponses } from "../../../../../src/core/driver/unsent_responses.ts";
-import { RangeResponse } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
-import { EncodedItems } from "../../../../../src/core/wire/protobuf/encoded_items.ts";
-import { toJson } from "../../../../../src/core/wire/protobuf/json.ts";
+import { RangeResponse } from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { encodeMessage } from "../../../../../src/wire/protobuf/binary.ts";
+import { EncodedItems } from "../../../../../src/wire/protobuf/encoded_items.ts";
+import { toJson } from "../../../../../src/wire/protobuf/json.ts";
 import type { EtcdNode } from "../../../../../src/server/gateways/etcd/cluster/etcd_node.ts";
 import { GRPC_STATUS } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import {

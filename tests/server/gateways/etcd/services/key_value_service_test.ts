@@ -12,10 +12,10 @@ import {
   KEY_VALUE_CALLS,
 } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import { KEY_BYTES_MAX } from "../../../../../src/base/limits.ts";
-import { RangeRequest, TxnRequest } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
-import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
-import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+import { RangeRequest, TxnRequest } from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { NO_CONDITION } from "../../../../../src/wire/key_value/kv_messages.ts";
+import { decodeMessage, encodeMessage } from "../../../../../src/wire/protobuf/binary.ts";
+import type { Sendable } from "../../../../../src/wire/protobuf/message_type.ts";
 import { fromGateway, readSteps, toGateway } from "../etcd_transcript.ts";
 import { JsonClient } from "../json_client.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";

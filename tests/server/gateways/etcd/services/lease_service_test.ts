@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
 import { LEASE_CALLS } from "../../../../../src/server/gateways/etcd/services/lease_service.ts";
 import type { EtcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
-import type { LeaseKeepAliveResponse } from "../../../../../src/core/wire/etcd/lease_messages.ts";
-import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import type { LeaseKeepAliveResponse } from "../../../../../src/wire/etcd/lease_messages.ts";
+import type { KvCommand } from "../../../../../src/wire/key_value/kv_messages.ts";
 import { bytes, put } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 

@@ -8,9 +8,9 @@ import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols
 import { ELECTION_CALLS } from "../../../../../src/server/gateways/etcd/services/election_service.ts";
 import { LOCK_CALLS } from "../../../../../src/server/gateways/etcd/services/lock_service.ts";
 import type { Index } from "../../../../../src/base/types.ts";
-import type { KeyValue } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import type { LeaderKey } from "../../../../../src/core/wire/etcd/recipe_messages.ts";
-import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
+import type { KeyValue } from "../../../../../src/wire/etcd/key_value_messages.ts";
+import type { LeaderKey } from "../../../../../src/wire/etcd/recipe_messages.ts";
+import type { KvCommand } from "../../../../../src/wire/key_value/kv_messages.ts";
 import { bytes, deletePrefix, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 import { plainPut } from "../../../../kit/plain_put.ts";

@@ -6,9 +6,9 @@ import { LIST_ITEMS_MAX } from "../../../../../src/base/limits.ts";
 import {
   RangeRequest,
   type RangeStreamResponse,
-} from "../../../../../src/core/wire/etcd/key_value_messages.ts";
-import { fromJson } from "../../../../../src/core/wire/protobuf/json.ts";
-import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+} from "../../../../../src/wire/etcd/key_value_messages.ts";
+import { fromJson } from "../../../../../src/wire/protobuf/json.ts";
+import type { Sendable } from "../../../../../src/wire/protobuf/message_type.ts";
 import { deletePrefix, put, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 

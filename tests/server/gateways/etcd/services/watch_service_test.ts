@@ -16,9 +16,9 @@ import type {
   Event,
   WatchCreateRequest,
   WatchResponse,
-} from "../../../../../src/core/wire/etcd/watch_messages.ts";
-import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
-import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
+} from "../../../../../src/wire/etcd/watch_messages.ts";
+import type { KvCommand } from "../../../../../src/wire/key_value/kv_messages.ts";
+import type { Sendable } from "../../../../../src/wire/protobuf/message_type.ts";
 import { bytes, deletePrefix, put, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 
