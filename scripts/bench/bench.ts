@@ -10,8 +10,7 @@
  *   --against    other systems, such as etcd; node, deno and bun run this project from source
  *   --base       the system that the ratios compare with each of the others (default: raft)
  *   --older      also measures nodes of another binary, with the current load generator
- *   --scenarios  what to measure (default: all except many, watch-one, watch-many, puts-1, puts-64
- *                and puts-1000)
+ *   --scenarios  what to measure (default: all except many, watch-one and watch-many)
  *   --seconds    how long each load is measured (default: 5)
  *   --warm-up    seconds that each load runs before it is measured (default: 3)
  *   --nodes      nodes per cluster (default: 3)
@@ -24,12 +23,13 @@
  * It supports only the scenarios that measure puts.
  *
  * The systems `raft-secret` and `etcd-tls` use mutual TLS for peers and clients, as a cluster on a
- * network does. They support the scenarios `put` and `get`. With E2E_TLS=1, `raft` and `etcd` use
- * certificates too.
+ * network does. They support the scenarios `put`, `get`, `failover` and `death`. With E2E_TLS=1,
+ * `raft` and `etcd` use certificates too.
  *
- * Every system gets the same warm-up, because JIT compilation takes seconds of load. All systems
- * are driven by the load generator of `raft bench`. The tables show its CPU share, and that of all
- * other processes. If those are high, trust only CPU times and ratios, not throughput.
+ * Every system gets the same warm-up, because JIT compilation takes seconds of load. The scenarios
+ * `put` and `get` first send 100,000 requests to the new cluster, and report that cold figure too.
+ * All systems are driven by the load generator of `raft bench`. The tables show its CPU share, and
+ * that of all other processes. If those are high, trust only CPU times and ratios, not throughput.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";

@@ -2,7 +2,7 @@ import type { CountScenario, Scenario } from "./scenario.ts";
 import { connections, many } from "./scenarios/capacity_scenarios.ts";
 import { catchUp, death, failover, idle, restart } from "./scenarios/event_scenarios.ts";
 import { followers } from "./scenarios/follower_scenario.ts";
-import { gets, large, memory, newClusterPuts, openLoop, puts } from "./scenarios/load_scenarios.ts";
+import { gets, large, memory, openLoop, puts } from "./scenarios/load_scenarios.ts";
 import { pauses } from "./scenarios/pause_scenario.ts";
 import { watchMany, watchOne } from "./scenarios/watch_scenarios.ts";
 import { wire } from "./scenarios/wire_scenario.ts";
@@ -11,7 +11,6 @@ import { wire } from "./scenarios/wire_scenario.ts";
 export const scenarios: readonly (Scenario | CountScenario)[] = [
   ...[wire, puts, gets, followers, large, openLoop, connections],
   ...[failover, death, restart, catchUp, memory, pauses, many, idle, watchOne, watchMany],
-  ...newClusterPuts,
 ];
 
 /** True if the scenario runs when `--scenarios` is not given. */

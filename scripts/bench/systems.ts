@@ -14,12 +14,12 @@ import { repositoryRoot, toolsPath } from "./repository.ts";
 
 const cli = join(repositoryRoot, "cli.ts");
 
-/** Only the load generators get the credentials, so the other scenarios cannot connect. */
+/** Only the load generators and the probers get the credentials, so the other scenarios cannot connect. */
 function secured(name: string, system: System, security: string): System {
   return {
     ...system,
     name,
-    scenarios: ["put", "get"],
+    scenarios: ["put", "get", "failover", "death"],
     describe: () => `${system.describe()}, ${security}`,
     create: (options) => system.create({ ...options, isSecured: true }),
   };

@@ -16,8 +16,8 @@ const VARINT_BYTES_MAX = 5;
 export class EtcdClient implements KeyValueConnection {
   readonly #connection: GrpcConnection;
 
-  constructor(address: string) {
-    this.#connection = new GrpcConnection(address);
+  constructor(address: string, certificates?: string) {
+    this.#connection = new GrpcConnection(address, certificates);
   }
 
   connected(): Promise<void> {

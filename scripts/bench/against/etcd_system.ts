@@ -122,7 +122,8 @@ class EtcdCluster extends Cluster {
   }
 
   override prober(): Promise<Prober> {
-    return Promise.resolve(probeInTurn(this.nodes, (address) => new EtcdClient(address)));
+    const connect = (address: string): EtcdClient => new EtcdClient(address, this.#certificates);
+    return Promise.resolve(probeInTurn(this.nodes, connect));
   }
 }
 

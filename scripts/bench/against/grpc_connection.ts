@@ -34,8 +34,8 @@ const PREFIX_BYTES = 5;
 const INITIAL_WINDOW_SIZE = 4;
 const NO_BYTES = new Uint8Array(0);
 
-/** The TLS certificate directory, or undefined if the benchmark runs without TLS. */
-const directory = process.env["RAFT_TLS_DIR"] ?? tlsOption.tls?.directory;
+/** The default TLS certificate directory, or undefined if the benchmark runs without TLS. */
+const defaultDirectory = process.env["RAFT_TLS_DIR"] ?? tlsOption.tls?.directory;
 
 interface Callbacks {
   readonly answered: (message: Uint8Array) => void;
@@ -58,6 +58,7 @@ interface Call extends Callbacks {
 /** Requests from one event loop turn share one socket write. */
 export class GrpcConnection {
   readonly #socket: Socket;
+  readonly #connectEvent: "connect" | "secureConnect";
   readonly #headers: RequestHeaders;
   readonly #builder = new ByteBuilder();
   readonly #frames = new FrameReader();
@@ -72,12 +73,13 @@ export class GrpcConnection {
   #isFlushScheduled = false;
 
   /** Starts to connect. Calls can be made immediately. */
-  constructor(address: string) {
+  constructor(address: string, directory: string | undefined = defaultDirectory) {
     const [host, port] = address.split(":");
     const target = { host: host!, port: Number(port), noDelay: true };
     this.#socket = directory === undefined
       ? connect(target)
       : connectTls({ ...target, ...readCertificates(directory), ALPNProtocols: ["h2"] });
+    this.#connectEvent = directory === undefined ? "connect" : "secureConnect";
     this.#headers = new RequestHeaders(directory === undefined ? "http" : "https", address);
     this.#socket.on("data", (chunk: Uint8Array) => this.#read(chunk));
     // The "close" handler fails the pending calls.
@@ -92,7 +94,7 @@ export class GrpcConnection {
 
   connected(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#socket.once(directory === undefined ? "connect" : "secureConnect", resolve);
+      this.#socket.once(this.#connectEvent, resolve);
       this.#socket.once("error", reject);
     });
   }

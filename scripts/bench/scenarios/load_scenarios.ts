@@ -10,22 +10,30 @@ const LARGE_KEYS = 64;
 const PEAK_IN_FLIGHT = 1_000;
 /** An open loop needs enough slots for the requests that accumulate during a stall. */
 const OPEN_IN_FLIGHT = 20_000;
-const FIRST_SECONDS = 30;
 
-/** A closed loop: each response starts the next request. Runs once for each --in-flight value. */
+/** The JIT compiler starts its work after a count of calls, so a slower machine needs more time. */
+const WARM_UP = { count: 100_000, warmUpMs: NO_WARM_UP_MS, durationMs: 3_600_000 } as const;
+/** With fewer requests in flight, the warm-up would take minutes. */
+const WARM_UP_IN_FLIGHT_MIN = 64;
+
+/**
+ * A closed loop: each response starts the next request. Runs once for each --in-flight value. The
+ * first requests of the new cluster are its warm-up, and are reported as the cold figure.
+ */
 function closedLoop(operation: "put" | "get", summary: string): Scenario {
   return {
     name: operation,
     summary,
     isPutsOnly: operation === "put",
     measure: async (cluster, settings) => {
-      const measurements = [];
+      const inFlight = Math.max(settings.inFlight[0]!, WARM_UP_IN_FLIGHT_MIN);
+      const cold = await load(cluster, settings, { operation, inFlight, ...WARM_UP });
+      const name = `${operation}, ${inFlight} in flight, the first ${WARM_UP.count} requests`;
+      const measurements = [{ name, figures: loadFigures(cold) }];
       for (const inFlight of settings.inFlight) {
-        const skipPreload = operation === "get" && measurements.length > 0;
-        const figures = loadFigures(
-          await load(cluster, settings, { operation, inFlight, skipPreload }),
-        );
-        measurements.push({ name: `${operation}, ${inFlight} in flight`, figures });
+        const warm = await load(cluster, settings, { operation, inFlight, skipPreload: true });
+        const name = `${operation}, ${inFlight} in flight`;
+        measurements.push({ name, figures: loadFigures(warm) });
       }
       return measurements;
     },
@@ -35,32 +43,6 @@ function closedLoop(operation: "put" | "get", summary: string): Scenario {
 export const puts: Scenario = closedLoop("put", "puts, each answer starts the next");
 
 export const gets: Scenario = closedLoop("get", "linearizable gets, each answer starts the next");
-
-/**
- * Each concurrency is a separate scenario, so that it gets a new cluster. The first measurement
- * then includes JIT compilation, and the peak memory does not come from another load.
- */
-function putsFromStart(inFlight: number): Scenario {
-  const first = `first ${FIRST_SECONDS} s`;
-  return {
-    name: `puts-${inFlight}`,
-    summary: `puts, ${inFlight} in flight, in a new cluster's ${first} and afterwards`,
-    isOnRequest: true,
-    isPutsOnly: true,
-    measure: async (cluster, settings) => {
-      const plan = { operation: "put", inFlight } as const;
-      const cold = { ...plan, warmUpMs: NO_WARM_UP_MS, durationMs: 1_000 * FIRST_SECONDS };
-      const early = await load(cluster, settings, cold);
-      const later = await load(cluster, settings, plan);
-      return [
-        { name: `put, ${inFlight} in flight, ${first}`, figures: loadFigures(early) },
-        { name: `put, ${inFlight} in flight, afterwards`, figures: loadFigures(later) },
-      ];
-    },
-  };
-}
-
-export const newClusterPuts: readonly Scenario[] = [1, 64, 1_000].map(putsFromStart);
 
 /** Uses 1 MiB values, because etcd limits requests to 1.5 MiB. */
 export const large: Scenario = {
