@@ -68,9 +68,9 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "read_precedes_hash_entry",
     fault: "The result of a typed query does not wait for a hash entry.",
-    file: "src/core/driver/driver_loop.ts",
-    find: "query = { ...query, heldBy: hashEntries };",
-    replace: "",
+    file: "src/core/driver/typed/typed_rules.ts",
+    find: "return { ...query, heldBy: this.hashEntries };",
+    replace: "return query;",
     simulator: "hashEntries",
   },
   {
@@ -93,8 +93,8 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "snapshot_of_uncovered_state",
     fault: "A node takes a snapshot of a state that no hash entry covers.",
-    file: "src/core/driver/driver_loop.ts",
-    find: "if (this.hashEntries === null || this.hashEntries.isCovered) return false;",
+    file: "src/core/driver/typed/typed_rules.ts",
+    find: "if (this.hashEntries.isCovered) return false;",
     replace: "return false;",
     simulator: "hashEntries",
   },

@@ -68,7 +68,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...driver.witness?.notes ?? [],
     ...snapshotFaults.notes,
     ...applyLagNotes(driver),
-    ...driver.versionTrial?.notes ?? [],
+    ...driver.typed?.versionTrial?.notes ?? [],
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
     ...migrationNotes(deps.options),

@@ -362,8 +362,8 @@ export class LeaderRunner {
       logTimeMs: () => driver.logTimeMs,
       version: () => driver.gate.activeVersion.version,
       whenCovered: () => {
-        const { hashEntries } = driver;
-        if (hashEntries === null || hashEntries.isCovered) return null;
+        const hashEntries = driver.typed?.hashEntries;
+        if (hashEntries === undefined || hashEntries.isCovered) return null;
         return new Promise((resolve) =>
           hashEntries.hold({ bytes: 0, send: () => resolve(true), fail: () => resolve(false) })
         );
