@@ -9,24 +9,17 @@ import {
   BACKUP_EVERY_MS_DEFAULT,
   BACKUP_EVERY_MS_MIN,
   BLACK_BOX_BYTES_DEFAULT,
-  BLACK_BOX_BYTES_MAX,
-  BLACK_BOX_BYTES_MIN,
   CONNECTIONS_MAX,
   ELECTION_TIMEOUT_MS_DEFAULT,
-  ELECTION_TIMEOUT_MS_MAX,
   ENTRY_BYTES_MAX,
   ETCD_WATCH_PROGRESS_MS,
   ETCD_WATCH_PROGRESS_MS_MIN,
   HANDLER_TIMEOUT_MS_DEFAULT,
-  HANDLER_TIMEOUT_MS_MAX,
   HEARTBEAT_MS_DEFAULT,
   INITIAL_VOTERS_MAX,
   REPLACE_AFTER_MS_DEFAULT,
   RESTORE_AFTER_MS_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
-  SEGMENT_BYTES_MAX,
-  SEGMENT_BYTES_MIN,
-  SEGMENT_BYTES_STEP,
   SNAPSHOT_BYTES_DEFAULT,
   SNAPSHOT_BYTES_MIN,
   SNAPSHOT_EVERY_DEFAULT,
@@ -37,6 +30,8 @@ import {
   TRAILING_ENTRIES_DEFAULT,
   WITNESS_STORE_BYTES_DEFAULT,
 } from "../../base/limits.ts";
+import type { NumberRange } from "../../base/checks.ts";
+import { SETTING_RANGES } from "../../base/setting_rules.ts";
 import { LEADER_PRIORITIES } from "../../base/types.ts";
 import {
   address,
@@ -63,11 +58,9 @@ import { formatDuration, formatSize } from "../../base/text/units.ts";
 export { CLUSTER_DEFAULT } from "../../base/types.ts";
 
 /** A client is identified by the name in its certificate, or by its address. */
-function perClientLimitSetting(summary: string): Setting<number | undefined> {
+function perClientLimitSetting(range: NumberRange, summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
-  return optional(
-    integer({ placeholder: "N", summary, min: 1, defaultNote }),
-  );
+  return optional(integer({ placeholder: "N", summary, ...range, defaultNote }));
 }
 
 /** These are passed to the node unchanged. Declare each one in options/node_options.ts too. */
@@ -75,16 +68,14 @@ export const nodeSettings = configurable({
   heartbeatMs: duration({
     flag: "heartbeat",
     summary: "Interval between the leader's heartbeats",
-    min: 1,
-    max: ELECTION_TIMEOUT_MS_MAX,
+    ...SETTING_RANGES.heartbeatMs,
     defaultText: formatDuration(HEARTBEAT_MS_DEFAULT),
   }),
   electionTimeoutMs: duration({
     flag: "election-timeout",
     summary: "How long a follower waits without a message from the leader before it starts an " +
       "election",
-    min: 1,
-    max: ELECTION_TIMEOUT_MS_MAX,
+    ...SETTING_RANGES.electionTimeoutMs,
     defaultText: formatDuration(ELECTION_TIMEOUT_MS_DEFAULT),
   }),
   leaderPriority: optional(choice(LEADER_PRIORITIES, {
@@ -116,17 +107,18 @@ export const nodeSettings = configurable({
     placeholder: "INDEX",
     summary: "Accept that a typed state machine replays its log with another result than in " +
       "the first run. Give the index that the stuck node reports. This also pauses effects",
-    min: 1,
+    ...SETTING_RANGES.acceptReplay,
   })),
   snapshotEvery: integer({
     placeholder: "ENTRIES",
     summary: "Take a snapshot after this many log entries. The node takes it earlier if " +
       "entries are slow to apply, and later if the state is large",
-    min: 1,
+    ...SETTING_RANGES.snapshotEvery,
     defaultText: String(SNAPSHOT_EVERY_DEFAULT),
   }),
   snapshotBytes: size({
     summary: "Take a snapshot after the log has grown by this size",
+    // The library accepts smaller values, which tests need.
     min: SNAPSHOT_BYTES_MIN,
     defaultText: formatSize(SNAPSHOT_BYTES_DEFAULT),
   }),
@@ -134,33 +126,31 @@ export const nodeSettings = configurable({
     placeholder: "ENTRIES",
     summary: "Log entries to retain after a snapshot, so that a follower can catch up after a " +
       "short outage without a snapshot transfer",
-    min: 0,
+    ...SETTING_RANGES.trailingEntries,
     defaultText: String(TRAILING_ENTRIES_DEFAULT),
   }),
   trailingBytes: size({
     summary: "Maximum size of the log files retained for --trailing-entries. None are retained " +
       "if disk space is low",
-    min: 0,
+    ...SETTING_RANGES.trailingBytes,
     defaultText: formatSize(TRAILING_BYTES_DEFAULT),
   }),
   handlerTimeoutMs: duration({
     flag: "handler-timeout",
     summary: "Time limit for each command, query or schema of a typed state machine. Migrations " +
       "have no limit. 0 disables it",
-    min: 0,
-    max: HANDLER_TIMEOUT_MS_MAX,
+    ...SETTING_RANGES.handlerTimeoutMs,
     defaultText: formatDuration(HANDLER_TIMEOUT_MS_DEFAULT),
   }),
   rehearsalBytes: size({
     summary: "Maximum size of older snapshots and log files to retain for raft rehearse",
-    min: 0,
+    ...SETTING_RANGES.rehearsalBytes,
     defaultText: formatSize(0),
   }),
   blackBoxBytes: sizeOrZero({
     summary: "Size of the flight recorder, which stores recent events for raft incident save. " +
       "0 disables it",
-    min: BLACK_BOX_BYTES_MIN,
-    max: BLACK_BOX_BYTES_MAX,
+    ...SETTING_RANGES.blackBoxBytes,
     defaultText: formatSize(BLACK_BOX_BYTES_DEFAULT),
   }),
   witness: toggle({
@@ -171,31 +161,35 @@ export const nodeSettings = configurable({
     flag: "witness-store",
     summary: "On a witness: maximum size of the log entries that it stores while a server is " +
       "unreachable",
-    min: 1,
+    ...SETTING_RANGES.witnessStoreBytes,
     defaultText: formatSize(WITNESS_STORE_BYTES_DEFAULT),
   }),
   segmentBytes: size({
     summary: "Size of each log segment file",
-    min: SEGMENT_BYTES_MIN,
-    max: SEGMENT_BYTES_MAX,
-    step: SEGMENT_BYTES_STEP,
+    ...SETTING_RANGES.segmentBytes,
     defaultText: formatSize(SEGMENT_BYTES_DEFAULT),
   }),
   connectionsMax: integer({
     placeholder: "N",
     summary: "Maximum number of connections. The node lowers it if the open-file limit of the " +
       "process is too small",
-    min: 1,
+    ...SETTING_RANGES.connectionsMax,
     defaultText: String(CONNECTIONS_MAX),
   }),
   connectionsPerAddress: perClientLimitSetting(
+    SETTING_RANGES.connectionsPerAddress,
     "Maximum number of client connections from one IP address",
   ),
-  watchesPerClient: perClientLimitSetting("Maximum number of watches per client"),
+  watchesPerClient: perClientLimitSetting(
+    SETTING_RANGES.watchesPerClient,
+    "Maximum number of watches per client",
+  ),
   sessionsPerClient: perClientLimitSetting(
+    SETTING_RANGES.sessionsPerClient,
     "Maximum number of sessions per client, enforced by the leader",
   ),
   leasesPerClient: perClientLimitSetting(
+    SETTING_RANGES.leasesPerClient,
     "Maximum number of leases per client, enforced by the leader",
   ),
 });

@@ -14,6 +14,7 @@ import { checkSettings, settings, type SettingValues } from "../../flags/setting
 import { CLUSTER_DEFAULT, startSettings } from "../../flags/start_settings.ts";
 import { UsageError } from "../../../base/usage_error.ts";
 import { WITNESS_STORE_BYTES_DEFAULT } from "../../../base/limits.ts";
+import { HEARTBEATS_PER_TIMEOUT_MIN, rateTiming } from "../../../base/setting_rules.ts";
 import { deriveClusterId } from "../../../server/startup/cluster_id.ts";
 import type { NodeOptions } from "../../../server/node/options/node_options.ts";
 import type { Routes } from "../../../base/runtime/runtime.ts";
@@ -63,9 +64,6 @@ const LISTEN_DEFAULT = "127.0.0.1:7238";
 
 /** With `--find`, other hosts must be able to connect, so the default covers all interfaces. */
 const LISTEN_FIND = "0.0.0.0:7238";
-
-/** One late heartbeat must not start an election. */
-const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
 
 function formationFromFlags({ bootstrap, dev, peers, join, learner }: StartValues): Formation {
   const given = [
@@ -280,10 +278,10 @@ export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartV
 }
 
 function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
-  if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
+  if (rateTiming(heartbeatMs, electionTimeoutMs) === "safe") return;
   throw flagConflictError(
     `--election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
-    `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
+    `set --election-timeout to at least ${HEARTBEATS_PER_TIMEOUT_MIN} times --heartbeat`,
   );
 }
 

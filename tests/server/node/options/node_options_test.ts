@@ -9,11 +9,30 @@ import { heartbeatsPerAckOf } from "../../../../src/server/node/options/derived_
 import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { warningsOf } from "../../../client/warnings.ts";
 
 it("followers acknowledge every second heartbeat instead of every heartbeat if three such acknowledgements fit in an election timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>
     heartbeatsPerAckOf({ heartbeatMs, electionTimeoutMs, leaseReads: false });
   assert.deepEqual([perAnswer(100, 600), perAnswer(100, 599)], [2, 1]);
+});
+
+it("a node warns about fewer than three heartbeats in an election timeout, and refuses only one", async () => {
+  const base = resolveListen({
+    nodeId: 1,
+    dataPath: "1",
+    listen: "localhost:0",
+    formation: { kind: "bootstrap" },
+  });
+  const warningsWith = (electionTimeoutMs: number): Promise<string[]> =>
+    warningsOf(() => checkNodeOptions({ ...base, heartbeatMs: 100, electionTimeoutMs }));
+  assert.deepEqual(await warningsWith(300), []);
+  assert.deepEqual(await warningsWith(299), [
+    "raft: electionTimeoutMs 299 with heartbeatMs 100 lets one late heartbeat start an election: " +
+    "set electionTimeoutMs to at least 3 times heartbeatMs",
+  ]);
+  assert.equal((await warningsWith(101)).length, 1);
+  await assert.rejects(warningsWith(100), /must be several times the heartbeat interval/);
 });
 
 it("a node listens on the given address, or else on its address in the peer list", () => {
