@@ -141,47 +141,47 @@ class ScheduledRun {
     return last;
   }
 
-  /** Reads the job's state. For a late caller, also decides whether the last run counts. */
-  async readJobState(lock: HeldLock): Promise<JobState> {
-    const options = { timeoutMs: Infinity, signal: lock.lost };
-    const state = await readJob(this.#store, this.#caller.name, options);
-    const { last } = state;
-    if (
-      last === null || last.startedAt >= this.#firstRevision || this.#firstReadDelayMs <= LATE_MS
-    ) {
-      return state;
-    }
+  readJobState(lock: HeldLock): Promise<JobState> {
+    return readJob(this.#store, this.#caller.name, whileHeld(lock));
+  }
+
+  /** True if this caller reached the cluster so late that `last` may be its scheduled run. */
+  mayHaveMissed(last: StoredRun | null): last is StoredRun {
+    return last !== null && last.startedAt < this.#firstRevision &&
+      this.#firstReadDelayMs > LATE_MS;
+  }
+
+  /** Counts `last` as this caller's run if the call was made within its span. Renews the lock. */
+  async adoptIfCalledInTime(last: StoredRun, lock: HeldLock): Promise<void> {
     // Renewing the lock is a write, so it also updates the clock of any follower that may serve the
     // next read.
     const term = await this.#fetchLeaderTerm(lock);
+    const options = whileHeld(lock);
     const source = { store: this.#store, term, firstReadDelayMs: this.#firstReadDelayMs, options };
     if (await calledInTime(this.#caller, last, source)) this.#firstRevision = last.startedAt;
-    return state;
   }
 
-  /** Returns null if the job still has to run. */
-  outcomeOf(last: StoredRun | null): OnceOutcome<never> | null {
-    if (!this.#belongsToRun(last) || last.state === "running") return null;
-    if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return null;
+  /** Returns the outcome that another caller has reached, or `due` if the job still has to run. */
+  outcomeOf(last: StoredRun | null): OnceOutcome<never> | "due" {
+    if (!this.#belongsToRun(last) || last.state === "running") return "due";
+    if (last.state === "failed" && last.failures <= (this.#options.retries ?? 0)) return "due";
     const { state, by } = last;
     const isOverdue = (wallMsAfterSpan(this.#caller, last) ?? 0) > 0;
     if (!isOverdue) return { state, by };
     return { state: state === "abandoned" ? state : "overdue", by, isOverdue };
   }
 
-  /**
-   * Records the start of a run, or abandons the job. Returns null if the caller must read again.
-   */
+  /** Records the start of a run, or abandons the job. After `outdated`, the caller reads again. */
   async recordStart(
     lock: HeldLock,
     { last, unchangedConditions }: JobState,
-  ): Promise<StoredRun | null> {
+  ): Promise<StoredRun | "outdated"> {
     const { attempts, failures } = this.#belongsToRun(last) ? last : { attempts: 0, failures: 0 };
-    const send = { timeoutMs: Infinity, signal: lock.lost };
+    const send = whileHeld(lock);
     if (attempts - failures > RESTARTS_MAX) {
       const then = [this.#putRunRecordStep({ ...last!, state: "abandoned" })];
       await this.#store.transaction({ compare: unchangedConditions, then }, send);
-      return null;
+      return "outdated";
     }
     const { withinMs, clock } = this.#caller;
     const term = await this.#fetchLeaderTerm(lock);
@@ -204,7 +204,7 @@ class ScheduledRun {
         expiringPut(markers.failed, "", withinMs + RETENTION_MS),
       ],
     }, send);
-    return succeeded ? { ...run, startedAt: revision, revision } : null;
+    return succeeded ? { ...run, startedAt: revision, revision } : "outdated";
   }
 
   /**
@@ -252,10 +252,9 @@ class ScheduledRun {
   /**
    * Renews the lock's lease to learn the leader's term. Returns undefined if the lease has ended.
    */
-  async #fetchLeaderTerm({ leaseId, lost }: HeldLock): Promise<Term | undefined> {
+  async #fetchLeaderTerm(lock: HeldLock): Promise<Term | undefined> {
     try {
-      return (await this.#store.keepLeaseAlive(leaseId, { timeoutMs: Infinity, signal: lost }))
-        .term;
+      return (await this.#store.keepLeaseAlive(lock.leaseId, whileHeld(lock))).term;
     } catch (error) {
       if (error instanceof LeaseNotFoundError) return undefined;
       throw error;
@@ -267,15 +266,20 @@ class ScheduledRun {
   }
 }
 
+/** Returns the options of a request that waits for as long as the lock is held. */
+function whileHeld(lock: HeldLock): { readonly timeoutMs: number; readonly signal: AbortSignal } {
+  return { timeoutMs: Infinity, signal: lock.lost };
+}
+
 function expiringPut(key: string, value: string, ttlMs: number): PutStep {
   return { put: key, value, lifetime: { type: "ttl", ttlMs } };
 }
 
-/** Null if the lock was lost, or the call was aborted, before the job started. */
 type JobAttemptOutcome<Result> =
   | OnceOutcome<Result>
   | { readonly state: "threw"; readonly error: unknown }
-  | null;
+  /** The lock was lost, or the call was aborted, before the job started. */
+  | { readonly state: "notStarted" };
 
 /** If the job throws after it was interrupted, the error is rethrown and no failure is recorded. */
 async function runJobUnderLock<Result>(
@@ -284,24 +288,27 @@ async function runJobUnderLock<Result>(
   job: (run: OnceRun) => Result | Promise<Result>,
   signal: AbortSignal | undefined,
 ): Promise<JobAttemptOutcome<Result>> {
-  let run: StoredRun | null = null;
+  const isAborted = (): boolean => signal?.aborted === true;
+  let run: StoredRun | "outdated";
   try {
-    while (run === null) {
+    do {
       const state = await scheduled.readJobState(lock);
-      const outcome = scheduled.outcomeOf(state.last);
-      if (outcome !== null) return outcome;
-      if (signal?.aborted === true) return null;
+      const { last } = state;
+      if (scheduled.mayHaveMissed(last)) await scheduled.adoptIfCalledInTime(last, lock);
+      const outcome = scheduled.outcomeOf(last);
+      if (outcome !== "due") return outcome;
+      if (isAborted()) return { state: "notStarted" };
       run = await scheduled.recordStart(lock, state);
-    }
+    } while (run === "outdated");
   } catch (error) {
-    if (lock.lost.aborted) return null;
+    if (lock.lost.aborted) return { state: "notStarted" };
     throw error;
   }
   let result: Result;
   try {
     result = await job({ lock, attempt: run.attempts });
   } catch (error) {
-    if (lock.lost.aborted || signal?.aborted === true) throw error;
+    if (lock.lost.aborted || isAborted()) throw error;
     if (!await scheduled.recordResult(run, "failed")) throw error;
     return { state: "threw", error };
   }
@@ -365,17 +372,21 @@ export async function runOnce<Result>(
   const { signal } = options;
   const { clock } = options.runtime ?? await detectRuntime();
   const scheduled = new ScheduledRun(store, name, { ...pinned, clock });
-  let outcome: OnceOutcome<Result> | null = scheduled.outcomeOf(await scheduled.firstRead());
-  let own: { readonly error: unknown } | null = null;
-  for (let request = locking; outcome === null; request = { ...locking, timeoutMs: Infinity }) {
+  const earlier = scheduled.outcomeOf(await scheduled.firstRead());
+  if (earlier !== "due") return earlier;
+  let ownFailure: { readonly error: unknown } | undefined;
+  for (let request = locking;; request = { ...locking, timeoutMs: Infinity }) {
     const lock = await acquireLock(store, name, { ...request, limit: 1 });
     const attempt = await runJobUnderLock(scheduled, lock, job, signal).finally(() =>
       lock.release()
     );
-    if (attempt?.state !== "threw") outcome = attempt;
-    else if (retries === 0) throw attempt.error;
-    else own = attempt;
+    if (attempt.state === "notStarted") continue;
+    if (attempt.state !== "threw") {
+      const hasSucceeded = attempt.state === "ran" || attempt.state === "done";
+      if (ownFailure === undefined || hasSucceeded) return attempt;
+      throw ownFailure.error;
+    }
+    if (retries === 0) throw attempt.error;
+    ownFailure = attempt;
   }
-  if (own !== null && outcome.state !== "ran" && outcome.state !== "done") throw own.error;
-  return outcome;
 }

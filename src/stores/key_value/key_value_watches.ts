@@ -210,7 +210,10 @@ export class KeyValueWatches implements MachineWatches {
   /** Delivers the changes before `end`, which the history is about to discard. */
   readonly #beforeCompact = (end: number): void => {
     if (end === this.#syncedCursor.changeNumber) return;
-    this.#sendSynced({ revision: this.#getHistory().revisionOf(end - 1) + 1, changeNumber: end });
+    this.#advanceSynced({
+      revision: this.#getHistory().revisionOf(end - 1) + 1,
+      changeNumber: end,
+    });
   };
 
   /**
@@ -321,10 +324,10 @@ export class KeyValueWatches implements MachineWatches {
     const { changeNumber } = this.#syncedCursor;
     const next = changeNumber + FOLLOW_CHANGES;
     if (changeNumber >= start && next < end) {
-      this.#sendSynced({ revision: history.revisionOf(next), changeNumber: next });
+      this.#advanceSynced({ revision: history.revisionOf(next), changeNumber: next });
       return true;
     }
-    this.#sendSynced({ revision: lastRevision + 1, changeNumber: end });
+    this.#advanceSynced({ revision: lastRevision + 1, changeNumber: end });
     // Report progress before the last reported position is compacted, so that an idle watch can
     // resume on another node.
     if (start > 0 && this.#progressCursor.changeNumber < (start + end) / 2) this.tellProgress();
@@ -383,41 +386,47 @@ export class KeyValueWatches implements MachineWatches {
     sendProgressTo(groups.filter(({ reader }) => named.has(reader)), revision);
   }
 
-  /** Advances the synced cursor to `next`, and delivers the changes in between. */
-  #sendSynced(next: HistoryCursor): void {
-    const history = this.#getHistory();
+  /** Advances the synced cursor to `next`, and updates the synced and the future groups. */
+  #advanceSynced(next: HistoryCursor): void {
     const synced = this.#syncedCursor;
     // The history can start after the synced cursor if a snapshot has replaced the state.
-    const isCompacted = synced.changeNumber < history.start;
-    const topics = isCompacted
-      ? []
-      : this.#matchChangesToTopics(synced.changeNumber, next.changeNumber, ({ syncedGroups }) =>
-        syncedGroups.length > 0);
+    const lostCursor = synced.changeNumber < this.#getHistory().start ? synced : null;
+    if (lostCursor === null) this.#sendSynced(next);
+    else {
+      this.#setSyncedCursor(next);
+      // A catch-up pass ends these groups as compacted, when their readers accept messages.
+      for (const topic of this.#topics.values()) {
+        for (const group of [...topic.syncedGroups]) this.#markUnsynced(group, lostCursor);
+      }
+    }
+    for (const group of this.#futureGroups) this.#startIfReached(group, next, lostCursor);
+  }
+
+  /** Delivers the changes from the synced cursor to `next`. The history must have all of them. */
+  #sendSynced(next: HistoryCursor): void {
+    const start = this.#syncedCursor.changeNumber;
+    const isWatched = ({ syncedGroups }: WatchTopic): boolean => syncedGroups.length > 0;
+    const topics = this.#matchChangesToTopics(start, next.changeNumber, isWatched);
     this.#setSyncedCursor(next);
     for (const topic of topics) {
       this.#sendChanges([...topic.syncedGroups], topic.takeChanges(), next.revision);
     }
-    if (isCompacted) {
-      for (const topic of this.#topics.values()) {
-        for (const group of [...topic.syncedGroups]) this.#markUnsynced(group, synced);
-      }
-    }
-    for (const group of this.#futureGroups) {
-      const { revision } = group.position!;
-      const isNext = revision === next.revision && revision > history.lastRevision;
-      if (isNext) this.#markSynced(group);
-      if (revision >= next.revision) continue;
-      const isLost = revision < history.keptFrom;
-      if (isLost && !isCompacted) {
-        // The awaited revision was compacted, or the store's revision was raised above it.
-        this.#endAsCompacted(group, history);
-        continue;
-      }
-      this.#removeUnsynced(group);
-      this.#addUnsynced(group, {
-        revision,
-        changeNumber: isLost ? synced.changeNumber : history.firstOf(revision),
-      });
+  }
+
+  /** Starts a group that waits for a future revision, if `next` has reached that revision. */
+  #startIfReached(group: WatchGroup, next: HistoryCursor, lostCursor: HistoryCursor | null): void {
+    const history = this.#getHistory();
+    const { revision } = group.position!;
+    if (revision === next.revision && revision > history.lastRevision) this.#markSynced(group);
+    if (revision >= next.revision) return;
+    if (revision >= history.keptFrom) {
+      this.#markUnsynced(group, { revision, changeNumber: history.firstOf(revision) });
+    } else if (lostCursor !== null) {
+      // The group ends together with those that were synced.
+      this.#markUnsynced(group, { revision, changeNumber: lostCursor.changeNumber });
+    } else {
+      // The awaited revision was compacted, or the store's revision was raised above it.
+      this.#endAsCompacted(group, history);
     }
   }
 
