@@ -75,6 +75,37 @@ class RecordedNode {
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
+/** Any JSON value. A test may give a record a shape that its type forbids. */
+type Json = ReturnType<typeof JSON.parse>;
+
+interface ParsedIncident {
+  readonly header: Json;
+  readonly turns: { track: number; atMs: number; records: Json[]; causes?: number[] }[];
+}
+
+/** Returns the node's incident file, without compression, after `edit` has changed its content. */
+async function editedIncident(
+  node: RecordedNode,
+  edit: (incident: ParsedIncident) => void,
+): Promise<Uint8Array> {
+  const [header, ...lines] = (await node.text()).trim().split("\n").map((line) => JSON.parse(line));
+  const turns = lines.map(([track, atMs, records, causes]) => ({ track, atMs, records, causes }));
+  edit({ header, turns });
+  const edited = turns.map((
+    { track, atMs, records, causes = [] },
+  ) => [track, atMs, records, causes]);
+  return bytesOf([header, ...edited].map((line) => `${JSON.stringify(line)}\n`).join(""));
+}
+
+/** Changes the version of the first page, and corrects its checksum. pages.ts has the layout. */
+function setPageVersion(pages: Uint8Array, version: number): void {
+  const offsets = { checksum: 0, version: 4, contentLength: 6, content: 28 };
+  const view = new DataView(pages.buffer, pages.byteOffset);
+  view.setUint8(offsets.version, version);
+  const contentEnd = offsets.content + view.getUint16(offsets.contentLength, true);
+  putUint32(pages, offsets.checksum, crc32(pages.subarray(offsets.version, contentEnd)));
+}
+
 describe("makeIncident", () => {
   it("redacts addresses, ids and text without changing the replay", async () => {
     const node = new RecordedNode();
@@ -104,15 +135,21 @@ describe("makeIncident", () => {
     assert.deepEqual((await makeIncident([early, node.given, early])).header, header);
   });
 
-  it("rejects recordings of two clusters, of a newer version, or without data", async () => {
+  it("rejects recordings of two clusters", async () => {
+    const recordings = [new RecordedNode().given, new RecordedNode("b").given];
+    await assert.rejects(makeIncident(recordings), InvalidRequestError);
+  });
+
+  it("skips a recording without data, unless it is the only one", async () => {
     const { given } = new RecordedNode();
-    await assert.rejects(makeIncident([given, new RecordedNode("b").given]), InvalidRequestError);
     const empty = { source: "node 2", pages: new Uint8Array(8_192) };
     await assert.rejects(makeIncident([empty]), /no flight recorder data in node 2/);
     assert.deepEqual((await makeIncident([empty, given])).nodeIds, [null, 1]);
-    const { pages } = given;
-    pages[4] = 2;
-    putUint32(pages, 0, crc32(pages.subarray(4, 28 + pages[6]! + 256 * pages[7]!)));
+  });
+
+  it("rejects a recording of a newer version", async () => {
+    const { given } = new RecordedNode();
+    setPageVersion(given.pages, 2);
     await assert.rejects(makeIncident([given]), /a newer release wrote it/);
   });
 });
@@ -121,14 +158,16 @@ describe("openIncident", () => {
   it("rejects a file that is not an incident, is too new, or is damaged", async () => {
     const node = new RecordedNode();
     const { bytes } = await makeIncident([node.given]);
-    const text = await node.text();
+    const tooNew = await editedIncident(node, ({ header }) => header.incident = 2);
+    const withoutLastTurn = await editedIncident(node, ({ turns }) => turns.pop());
+    const withUnknownTrack = await editedIncident(node, ({ turns }) => turns[2]!.track = 1);
     const cases: [Uint8Array, RegExp][] = [
       [new Uint8Array(0), /is not an incident file/],
       [node.given.pages, /is not an incident file/],
-      [bytesOf(text.replace('"incident":1', '"incident":2')), /format version 2, .* only up to 1/],
+      [tooNew, /format version 2, .* only up to 1/],
       [bytes.subarray(0, bytes.length - 20), /damaged/],
-      [bytesOf(text.replace(/.*\n$/, "")), /it has 5 records, expected 6/],
-      [bytesOf(text.replace("[0,10,", "[1,10,")), /line 4 is not a valid record/],
+      [withoutLastTurn, /it has 5 records, expected 6/],
+      [withUnknownTrack, /line 4 is not a valid record/],
     ];
     for (const [file, message] of cases) {
       await assert.rejects(turnsOf(file), { name: "BadDataError", message });
@@ -145,9 +184,12 @@ describe("openIncident", () => {
 
 describe("replayIncident", () => {
   it("reports the input at which the core diverges from the recording", async () => {
-    // Edit the recording so that it shows one committed entry less.
-    const text = (await new RecordedNode().text()).replace("[1,5,5,5,", "[1,4,5,5,");
-    assert.deepEqual((await replayIncident(bytesOf(text))).findings, [{
+    const file = await editedIncident(new RecordedNode(), ({ header, turns }) => {
+      // A row has its kind, and then the fields that the header names.
+      const row = turns.at(-1)!.records.find((one) => header.rows[one[0]]?.startsWith("effects:"));
+      row[header.rows[row[0]].split(" ").indexOf("commitIndex")] -= 1;
+    });
+    assert.deepEqual((await replayIncident(file)).findings, [{
       kind: "differs",
       nodeId: 1,
       atMs: 40,
@@ -160,8 +202,11 @@ describe("replayIncident", () => {
   it("detects a state difference at a checkpoint, and continues from there", async () => {
     const node = new RecordedNode();
     for (let i = 0; i < 1_000; i += 1) node.turn({ type: "timer", timer: "heartbeat" });
-    const text = (await node.text()).replace('"waitHeartbeats":1,', '"waitHeartbeats":2,');
-    const { findings, inputsCount } = await replayIncident(bytesOf(text));
+    const file = await editedIncident(node, ({ turns }) => {
+      const { checkpoint } = turns.flatMap(({ records }) => records).find((one) => one.checkpoint);
+      checkpoint.fields.waitHeartbeats = 2;
+    });
+    const { findings, inputsCount } = await replayIncident(file);
     assert.equal(findings[0]?.recorded, "fields.waitHeartbeats is 2");
     assert.equal(inputsCount, 1_004);
   });
@@ -170,12 +215,15 @@ describe("replayIncident", () => {
     const node = new RecordedNode();
     assert.throws(() => node.turn({ type: "compacted", index: 99 }), /appliable/);
     await node.box.close(null);
-    const text = await node.text();
-    const [found] = (await replayIncident(bytesOf(text))).findings;
+    const [found] = (await replayIncident(bytesOf(await node.text()))).findings;
     assert.equal(found?.kind, "breaks");
     assert.match(found.today, /compacted up to 99/);
     // Simulate a bug fix by substituting an input that the current core accepts.
-    const { counts } = await replayIncident(bytesOf(text.replace('"index":99', '"index":2')));
+    const fixed = await editedIncident(node, ({ turns }) => {
+      const records = turns.flatMap(({ records }) => records);
+      records.find(({ input }) => input?.type === "compacted").input.index = 2;
+    });
+    const { counts } = await replayIncident(fixed);
     assert.deepEqual(counts, { differs: 0, breaks: 0, mended: 1 });
   });
 });

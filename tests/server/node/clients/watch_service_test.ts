@@ -1,42 +1,63 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { WATCH_RESPONSE_BYTES, WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
-import { CLIENT_REQUESTS_MAX } from "../../../../src/base/limits.ts";
+import {
+  CLIENT_REQUESTS_MAX,
+  WATCH_RESPONSE_BYTES,
+  WATCH_UNREAD_BYTES_MAX,
+} from "../../../../src/base/limits.ts";
 import { NOTHING, ServiceWorld } from "./client_service_world.ts";
 
 const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING } as const;
 
-describe("ClientService: watches", () => {
-  it("of one client share a single message if they get the same event, and are cancelled when the client disconnects", async () => {
-    const { world, client } = await ServiceWorld.withClient();
-    client.send({ ...WATCH, correlationId: 1 }, { ...WATCH, correlationId: 2 });
+/** Connects a client that opens the watches 1 to `count`. `sink` belongs to the last one. */
+async function withWatches(count: number) {
+  const { world, client } = await ServiceWorld.withClient();
+  client.send(...Array.from({ length: count }, (_, i) => ({ ...WATCH, correlationId: i + 1 })));
+  await world.run(10);
+  return { world, client, sink: world.backend.watches.get(count)!.sink };
+}
+
+describe("ClientService: the watches of a client", () => {
+  it("share one message if they receive the same event", async () => {
+    const { world, client, sink } = await withWatches(2);
+    const result = Uint8Array.of(7);
+    sink.watchEvent([{ requestId: 1 }, { requestId: 2 }], result);
     await world.run(10);
-    const { sink } = world.backend.watches.get(1)!;
-    sink.watchEvent([{ requestId: 1 }, { requestId: 2 }], Uint8Array.of(7));
-    client.send({ type: "cancelWatch", correlationId: 2 });
-    await world.run(10);
-    const told = { type: "watchAnswer", correlationId: 1, servedBy: 1, others: [2] };
-    assert.deepEqual(client.received.slice(1), [{ ...told, result: Uint8Array.of(7) }]);
-    client.stream.close();
-    await world.run(10);
-    assert.deepEqual(world.backend.cancelled, [2, null]);
+    assert.deepEqual(client.received.slice(1), [
+      { type: "watchAnswer", correlationId: 1, servedBy: 1, others: [2], result },
+    ]);
   });
 
-  it("pause while the client does not read, and are exempt from the request limit", async () => {
-    const { world, client } = await ServiceWorld.withClient();
-    const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 1 }, (_, i) => i + 1);
-    client.send(...ids.map((correlationId) => ({ ...WATCH, correlationId })));
+  it("can be cancelled one at a time, without a response", async () => {
+    const { world, client } = await withWatches(2);
+    client.send({ type: "cancelWatch", correlationId: 2 });
     await world.run(10);
-    const { sink } = world.backend.watches.get(ids.at(-1)!)!;
+    assert.deepEqual(world.backend.cancelled, [2]);
+    assert.deepEqual(client.received.slice(1), []);
+  });
+
+  it("are all cancelled after the client disconnects", async () => {
+    const { world, client } = await withWatches(2);
+    client.stream.close();
+    await world.run(10);
+    const allWatches = null;
+    assert.deepEqual(world.backend.cancelled, [allWatches]);
+  });
+
+  it("are exempt from the request limit", async () => {
+    const { world, client } = await withWatches(CLIENT_REQUESTS_MAX + 1);
+    assert.equal(world.backend.watches.size, CLIENT_REQUESTS_MAX + 1);
+    assert.deepEqual(client.received.slice(1), []);
+  });
+
+  it("pause while the client does not read", async () => {
+    const { world, client, sink } = await withWatches(1);
     client.stream.pause();
     let count = 0;
-    const notify = async (): Promise<void> => {
-      for (; sink.canAcceptMore && count < 1_000; count += 1) {
-        sink.watchEvent([{ requestId: 1 }], new Uint8Array(WATCH_RESPONSE_BYTES));
-        await world.run(1);
-      }
-    };
-    await notify();
+    for (; sink.canAcceptMore && count < 1_000; count += 1) {
+      sink.watchEvent([{ requestId: 1 }], new Uint8Array(WATCH_RESPONSE_BYTES));
+      await world.run(1);
+    }
     const unread = count * WATCH_RESPONSE_BYTES;
     assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes unread`);
     client.stream.resume();
