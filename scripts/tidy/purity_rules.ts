@@ -1,8 +1,14 @@
 import ts from "@typescript/typescript6";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
-/** The folders whose code must be deterministic. */
-const pureFolders = ["src/core/consensus/", "src/core/state_machine/"];
+/** The folders and files whose code must be deterministic. */
+const purePaths = [
+  "src/core/consensus/",
+  "src/core/state_machine/",
+  "src/base/text/byte_string.ts",
+  "src/stores/live_fan_out.ts",
+  "src/wire/messages/command_id.ts",
+];
 
 /** Built-ins that are not deterministic. */
 const impureProperties = new Set(["Date.now", "Math.random"]);
@@ -22,7 +28,7 @@ function impureNameOf(node: ts.Node): string | undefined {
 
 /** The consensus core and the state machine use no clock, no randomness and no global object. */
 export function checkImpureNames(source: SourceFile): Problem[] {
-  if (!pureFolders.some((folder) => source.path.startsWith(folder))) return [];
+  if (!purePaths.some((path) => source.path.startsWith(path))) return [];
   const problems: Problem[] = [];
   // This rule needs every identifier, which `source.nodes` leaves out. It applies to few files.
   const visit = (node: ts.Node): void => {
