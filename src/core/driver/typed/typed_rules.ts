@@ -11,10 +11,8 @@
 import { RaftError } from "../../../base/errors.ts";
 import type { QueryFreshness } from "../../../wire/messages/client_messages.ts";
 import type { ApplyLoop } from "../apply/apply_loop.ts";
-import type { ReplicaChecks } from "../checks/replica_checks.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { DriverView, Inbox } from "../inbox.ts";
-import type { LogWriter } from "../log_writer.ts";
+import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import type { AdmissionControl } from "../requests/admission.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { type Query, READ_POINT, type Reads } from "../requests/reads.ts";
@@ -29,10 +27,15 @@ import { VersionTrial } from "./version_trial.ts";
 interface TypedDriver extends DriverView, Inbox {
   readonly clusterClock: ClusterClock;
   readonly proposals: Proposals;
-  readonly logWriter: Pick<LogWriter, "isFull" | "noSpaceError">;
+  readonly logWriter: { readonly isFull: boolean; noSpaceError(): RaftError };
   readonly applyLoop: ApplyLoop;
   readonly reads: Reads;
-  readonly checks: ReplicaChecks;
+  readonly checks: {
+    readonly majorityStuckError: RaftError | null;
+    readonly mustSaveAcceptedState: boolean;
+    beforeRebuild(): void;
+    afterRebuild(reached: AppliedPosition): void;
+  };
   readonly watches: Watches;
   readonly spaceAdmission: SpaceAdmission;
   readonly admission: AdmissionControl;
