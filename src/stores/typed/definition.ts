@@ -107,6 +107,22 @@ export interface StateMachineDefinition<
   /** The same as `create`. It makes a definition usable wherever a factory function is expected. */
   (): StateMachine & { readonly state: State };
 
+  // The form with a schema is last, because TypeScript 7 reports only the last overload's error.
+  /** Adds a command that takes no input. */
+  command<Name extends string, Result>(
+    name: Name,
+    handler: (
+      state: State,
+      context: CommandContext<Record<Name, (options: TimerOptions) => string> & Timers, Effects>,
+    ) => HandlerResult<Result>,
+    options?: OperationOptions,
+  ): StateMachineDefinition<
+    State,
+    Record<Name, (options?: ProposeOptions) => Promise<Result>> & Client,
+    Record<Name, () => Uint8Array> & Encoders,
+    Record<Name, (options: TimerOptions) => string> & Timers,
+    Effects
+  >;
   /**
    * Adds a command. The leader validates the input with `schema` before it appends the command to
    * the log. Every node then runs `handler`, which may modify `state` in place.
@@ -135,22 +151,26 @@ export interface StateMachineDefinition<
     Record<Name, (input: Input, options: TimerOptions) => string> & Timers,
     Effects
   >;
-  /** Adds a command that takes no input. */
-  command<Name extends string, Result>(
+
+  /** Adds a query that takes no input. */
+  query<Name extends string, Result>(
     name: Name,
     handler: (
       state: State,
-      context: CommandContext<Record<Name, (options: TimerOptions) => string> & Timers, Effects>,
+      context: Versioned<QueryContext> & HandlerContext,
     ) => HandlerResult<Result>,
     options?: OperationOptions,
   ): StateMachineDefinition<
     State,
-    Record<Name, (options?: ProposeOptions) => Promise<Result>> & Client,
+    Record<Name, {
+      (options?: QueryOptions): Promise<Result>;
+      /** Returns the current result, and then each changed result. */
+      readonly subscribe: (options?: SubscribeOptions) => LiveQuery<Result>;
+    }> & Client,
     Record<Name, () => Uint8Array> & Encoders,
-    Record<Name, (options: TimerOptions) => string> & Timers,
+    Timers,
     Effects
   >;
-
   /** Adds a query. One node runs `handler`. An attempt to modify `state` fails the query. */
   query<Name extends string, Input, Output, Result>(
     name: Name,
@@ -169,25 +189,6 @@ export interface StateMachineDefinition<
       readonly subscribe: (input: Input, options?: SubscribeOptions) => LiveQuery<Result>;
     }> & Client,
     Record<Name, (input: Input) => Uint8Array> & Encoders,
-    Timers,
-    Effects
-  >;
-  /** Adds a query that takes no input. */
-  query<Name extends string, Result>(
-    name: Name,
-    handler: (
-      state: State,
-      context: Versioned<QueryContext> & HandlerContext,
-    ) => HandlerResult<Result>,
-    options?: OperationOptions,
-  ): StateMachineDefinition<
-    State,
-    Record<Name, {
-      (options?: QueryOptions): Promise<Result>;
-      /** Returns the current result, and then each changed result. */
-      readonly subscribe: (options?: SubscribeOptions) => LiveQuery<Result>;
-    }> & Client,
-    Record<Name, () => Uint8Array> & Encoders,
     Timers,
     Effects
   >;
