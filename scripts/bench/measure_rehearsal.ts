@@ -14,7 +14,8 @@ import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { Raft, silentLogger } from "../../mod.ts";
+import { Raft } from "../../mod.ts";
+import { silentLogger } from "../../src/base/logger.ts";
 import { readOptions, readPositive, readWholeNumber } from "../command_line.ts";
 
 const values = readOptions(import.meta.url, {

@@ -29,6 +29,7 @@ import { dts } from "rollup-plugin-dts";
 import { buildConstants, currentCommit } from "./build_constants.ts";
 import { REQUIRED_ALIASES } from "./bundler_aliases.ts";
 import { licenseNotices } from "./license_notices.ts";
+import { publicMembers } from "./public_members.ts";
 import { readOptions } from "../command_line.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -130,8 +131,29 @@ async function buildScripts(): Promise<string[]> {
       },
     }),
   ]);
+  await mergeChunks();
   await buildCommonJs();
   return parts.flatMap(({ metafile }) => Object.keys(metafile.inputs));
+}
+
+/**
+ * Merges the chunks that are always loaded together, because each file costs Node more than its
+ * code does. esbuild makes a chunk of all code that a lazy module shares with its importer.
+ */
+async function mergeChunks(): Promise<void> {
+  const names = Object.keys({ ...library, ...clients });
+  const bundle = await rollup({
+    input: Object.fromEntries(names.map((name) => [name, join(target, `${name}.js`)])),
+    external: isRuntimeModule,
+    treeshake: false,
+  });
+  rmSync(join(target, "library"), { recursive: true });
+  const chunkFileNames = "library/[name]-[hash].js";
+  await bundle.write({ dir: target, chunkFileNames, hoistTransitiveImports: false });
+}
+
+function isRuntimeModule(path: string): boolean {
+  return isBuiltin(path) || path.startsWith("bun:");
 }
 
 /**
@@ -141,7 +163,7 @@ async function buildScripts(): Promise<string[]> {
 async function buildCommonJs(): Promise<void> {
   const bundle = await rollup({
     input: Object.keys(library).map((name) => join(target, `${name}.js`)),
-    external: (path) => isBuiltin(path) || path.startsWith("bun:"),
+    external: isRuntimeModule,
     treeshake: false,
   });
   const { output } = await bundle.generate({
@@ -197,6 +219,7 @@ async function buildDeclarations(): Promise<void> {
   const bundle = await rollup({
     input: Object.fromEntries(entries),
     plugins: [
+      publicMembers,
       dts({ tsconfig: join(root, "tsconfig.json"), compilerOptions: { noCheck: true } }),
     ],
     onwarn(warning) {

@@ -11,6 +11,43 @@ import type { Address, Index, NodeId } from "./types.ts";
 /** Indicates whether a failed request took effect. */
 export type Applied = "no" | "yes" | "unknown";
 
+/**
+ * The `code` of a {@linkcode RaftError}. Later releases can add codes. A `FileError` or a
+ * `NetworkError` has the code of the operating system, such as `ENOSPC`, or else `UNKNOWN`.
+ */
+export type RaftErrorCode =
+  | "aborted"
+  | "answer_forgotten"
+  | "bad_data"
+  | "change_in_progress"
+  | "compacted"
+  | "condition_failed"
+  | "denied"
+  | "handler_failed"
+  | "internal"
+  | "invalid_request"
+  | "leadership_lost"
+  | "lease_not_found"
+  | "locked"
+  | "no_quorum"
+  | "not_found"
+  | "not_leader"
+  | "overloaded"
+  | "protocol"
+  | "refused"
+  | "request_expired"
+  | "session_expired"
+  | "shutdown"
+  | "state_machine_failed"
+  | "storage_failed"
+  | "too_large"
+  | "too_stale"
+  | "transfer_under_way"
+  | "unknown_outcome"
+  | "unreachable"
+  | `E${string}`
+  | "UNKNOWN";
+
 /** Options for the constructor of a `RaftError`. */
 export interface RaftErrorOptions extends ErrorOptions, CodedReason {
   /** Suggested steps to resolve the error, one per element. Default: no steps. */
@@ -44,7 +81,7 @@ const commandIds = new WeakMap<RaftError, Uint8Array>();
  */
 export abstract class RaftError extends Error {
   /** A stable, machine-readable error code, such as `not_leader`. */
-  abstract readonly code: string;
+  abstract readonly code: RaftErrorCode;
   /**
    * Indicates whether the request took effect. After `no`, you may send it as a new request. After
    * `unknown`, retry a command with its `commandId`, so that it is applied at most once. If that

@@ -71,12 +71,17 @@ export function warnOnce(subject: string, message: () => string): void {
   console.warn(`raft: ${message()}`);
 }
 
-/** Creates the option checker for one library call. `call` is its name in messages. */
+/** Creates the option checker for one library call. `callName` is its name in messages. */
 export function knownOptions(
   callName: string,
-  takes: { readonly names: readonly string[]; readonly features?: readonly UnsupportedFeature[] },
+  takes: {
+    readonly names: readonly string[];
+    /** Further names that the call accepts. No message suggests them. */
+    readonly internal?: readonly string[];
+    readonly features?: readonly UnsupportedFeature[];
+  },
 ): KnownOptions {
-  const { names, features = [] } = takes;
+  const { names, internal = [], features = [] } = takes;
   const wanted = (name: string): string => {
     const near = nearestMatch(name, names);
     return near === undefined ? `expected one of ${names.join(", ")}` : `did you mean ${near}?`;
@@ -109,7 +114,7 @@ export function knownOptions(
     // Deduplicate by option name only, because one library call may forward its options to another.
     warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
-  return { callName, names: new Set(names), report: warn };
+  return { callName, names: new Set([...names, ...internal]), report: warn };
 }
 
 /**
@@ -159,10 +164,6 @@ const CLIENT = ["endpoints", "nearest", "timeoutMs", "clusterName", "clusterId",
 /** Options that `KeyValueClient` has already checked and forwards to `propose` or `query`. */
 const FORWARDED = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
 
-function withForwardedOptions(known: KnownOptions): KnownOptions {
-  return { ...known, names: new Set([...known.names, ...FORWARDED]) };
-}
-
 export const OPTIONS = {
   client: defineCallOptions("RaftClient", CLIENT, ["followRestore", "isAdministrative"]),
   tlsTexts: defineCallOptions("tls", ["ca", "certificate", "key", "revoked", "serverName"]),
@@ -175,8 +176,8 @@ export const OPTIONS = {
     "secret",
     "secretFile",
   ]),
-  propose: withForwardedOptions(defineCallOptions("propose", PROPOSE)),
-  query: withForwardedOptions(defineCallOptions("query", QUERY)),
+  propose: knownOptions("propose", { names: PROPOSE, internal: FORWARDED }),
+  query: knownOptions("query", { names: QUERY, internal: FORWARDED }),
   subscribe: defineCallOptions("subscribe", QUERY, ["onConnectionChange"]),
   request: defineCallOptions("this call", REQUEST),
   openSession: defineCallOptions("openSession", REQUEST, ["sessionTimeoutMs"]),

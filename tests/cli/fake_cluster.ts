@@ -185,7 +185,7 @@ export class FakeCluster implements Cluster {
     const events = this.told.filter(({ number }) => number > after);
     // No further events occur, so the long poll never returns.
     if (events.length === 0 && waitMs > 0) return new Promise(() => {});
-    return Promise.resolve({ type: "eventsAnswer", requestId: 0, nodeId: 1, events });
+    return Promise.resolve({ nodeId: 1, events });
   }
 
   statusOfAll(): Promise<MemberStatus[]> {

@@ -10,7 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
-import { KeyValueClient, MemoryLog, Raft } from "../../mod.ts";
+import { KeyValueClient, Raft } from "../../mod.ts";
+import { MemoryLog } from "../../src/core/storage/log/memory_log.ts";
 import type { ListedExample } from "../../scripts/test_runner/write_examples.ts";
 
 /** Runs an example in a folder of its own. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { lockPlaces } from "../../mod.ts";
+import { lockPlaces } from "../../src/client/recipes/lock.ts";
 import { valuesOf } from "../kit/slice.ts";
 import { needsTool } from "../kit/tools.ts";
 import { eventually } from "./kit/eventually.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { lockPlaces } from "../../mod.ts";
+import { lockPlaces } from "../../src/client/recipes/lock.ts";
 import { needsTool } from "../kit/tools.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";

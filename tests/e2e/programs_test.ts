@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { lockPlaces } from "../../mod.ts";
+import { lockPlaces } from "../../src/client/recipes/lock.ts";
 import { eventually } from "./kit/eventually.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, runRaft, startRaft, timeoutVariables } from "./kit/run_raft.ts";

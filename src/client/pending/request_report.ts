@@ -77,14 +77,6 @@ export class RequestReport extends Error {
  *
  * @param error Any caught value.
  * @returns The report, or null if the error has no report.
- * @example
- * ```ts
- * import { requestReportOf } from "raft";
- *
- * await client.changeMembership([{ action: "demote", id: 4 }]).catch((error) => {
- *   for (const line of requestReportOf(error)?.why ?? []) console.log(line);
- * });
- * ```
  */
 export function requestReportOf(error: unknown): RequestReport | null {
   if (!(error instanceof Error)) return null;

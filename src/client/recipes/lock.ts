@@ -291,14 +291,6 @@ export async function queuePosition(
 /**
  * Returns the queue of a lock: the holder first, followed by the waiters in order. A semaphore can
  * have several holders, which `isHolder` marks.
- *
- * @example
- * ```ts
- * import { lockPlaces } from "raft";
- *
- * const [holder, ...waiting] = await lockPlaces(store, "backup");
- * console.log(holder === undefined ? "free" : `held, with ${waiting.length} waiting`);
- * ```
  */
 export async function lockPlaces(
   store: LockStore,

@@ -77,8 +77,9 @@ export interface RaftMonitorOptions {
 
 const NAMES = [
   ...["listen", "basePath", "token", "data", "tls", "insecure", "logger", "runtime"],
-  ...["allowedHosts", "tokenName", "usage"],
+  "allowedHosts",
 ];
+const OPEN = knownOptions("RaftMonitor.open", { names: NAMES, internal: ["tokenName", "usage"] });
 
 export let pagesOf: (monitor: RaftMonitor) => HttpPages;
 
@@ -186,7 +187,7 @@ function exposesToken(runtime: Runtime, { listen, token, tls }: RaftMonitorOptio
 }
 
 function checkMonitorOptions(options: RaftMonitorOptions): void {
-  reportUnknownOptions(options, knownOptions("RaftMonitor.open", { names: NAMES }));
+  reportUnknownOptions(options, OPEN);
   const { listen, basePath = "/", token = "", data = false, tls } = options;
   if (listen !== undefined && (typeof listen !== "string" || splitAtPort(listen) === null)) {
     throw invalidArgument("listen", listen, "HOST:PORT");

@@ -88,7 +88,7 @@ export interface RehearsalOptions {
 const SOURCES = ["dataPath", "backupPath", "cluster"] as const;
 const NAMES = [
   ...["createMachine", "createOldMachine", ...SOURCES, "queries", "heartbeatMs", "onProgress"],
-  ...["signal", "clock", "runtime", "isAlone"],
+  ...["signal", "clock", "runtime"],
 ];
 
 /**
@@ -173,7 +173,7 @@ async function runRehearsal(
 function checkRehearsalOptions(options: RehearsalOptions): void {
   checkOptions(options, {
     callName: "rehearse",
-    names: new Set(NAMES),
+    names: new Set([...NAMES, "isAlone"]),
     report: (name) => {
       throw new InvalidRequestError(
         `Unknown option "${name}" for rehearse: expected one of ` +

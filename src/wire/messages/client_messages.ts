@@ -107,12 +107,15 @@ interface Envelope<Type extends string> {
   readonly correlationId: number;
 }
 
+/** An event that a node has recorded. */
 export interface WireEvent {
   /** A sequence number that keeps increasing across restarts of the node. */
   readonly number: number;
+  /** The time since the event, in milliseconds. */
   readonly ageMs: number;
   /** Machine-readable event name, such as `leader`. */
   readonly name: string;
+  /** Human-readable description of the event. */
   readonly message: string;
   /** Additional fields, serialized as a JSON object. */
   readonly details: string;

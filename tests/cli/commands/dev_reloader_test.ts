@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { HostProcess } from "../../../src/base/runtime/process.ts";
-import { Raft, silentLogger } from "../../../mod.ts";
+import { Raft } from "../../../mod.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import type { CommandContext } from "../../../src/cli/command.ts";
 import { Reloader } from "../../../src/cli/commands/dev/reloader.ts";
 import { WaitingWorld } from "../../kit/waiting_world.ts";

@@ -4,7 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { Raft, silentLogger, type StateMachine } from "../../../mod.ts";
+import { Raft, type StateMachine } from "../../../mod.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { type Prng, simulateStateMachine } from "../../../src/tools/testing/mod.ts";
 import { stateMachineChecks } from "../../../src/tools/testing/state_machine_contract.ts";

@@ -5,7 +5,6 @@ import {
   defineStateMachine,
   type DiscoveryStartOptions,
   KeyValueClient,
-  MemoryLog,
   planRecovery,
   Raft,
   RaftClient,
@@ -15,9 +14,10 @@ import {
   recoverDirectory,
   restoreBackup,
   type Runtime,
-  silentLogger,
   verifyBackups,
 } from "../../../mod.ts";
+import { MemoryLog } from "../../../src/core/storage/log/memory_log.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import {
   loadHealth,
   loadLeave,

@@ -9,7 +9,8 @@ import process from "node:process";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
-import { defineStateMachine, Raft, silentLogger } from "../../../mod.ts";
+import { defineStateMachine, Raft } from "../../../mod.ts";
+import { silentLogger } from "../../../src/base/logger.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
 

@@ -21,23 +21,7 @@ interface DurableEntries {
   readonly records: Uint8Array[];
 }
 
-/**
- * A log that keeps its entries only in memory. It follows the contract in log.ts.
- *
- * @example
- * ```ts
- * import { MemoryLog, Raft } from "raft";
- *
- * await using raft = await Raft.start({
- *   nodeId: 1,
- *   dataPath: "data/1",
- *   listen: "127.0.0.1:0",
- *   formation: { kind: "bootstrap" },
- *   // The log is not persisted. Never restart the node with the same data directory.
- *   openLog: async () => new MemoryLog(),
- * });
- * ```
- */
+/** A log that keeps its entries only in memory. It follows the contract in log.ts. */
 export class MemoryLog implements Log {
   /** The state of the log when it was created. */
   readonly recovery: LogRecovery;

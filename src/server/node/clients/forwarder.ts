@@ -60,13 +60,13 @@ const LINGERING_MAX = 32;
 /** Carries the leader's error response to the client unchanged. */
 export class ForwardedError extends RaftError {
   override readonly name = "ForwardedError";
-  override readonly code: string;
+  override readonly code: RaftError["code"];
   override readonly applied: Applied;
   readonly answer: ErrorResponse;
 
   constructor(answer: ErrorResponse) {
     super(answer.message);
-    this.code = answer.code;
+    this.code = answer.code as RaftError["code"];
     this.applied = answer.applied;
     this.answer = answer;
   }

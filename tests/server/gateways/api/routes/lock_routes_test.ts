@@ -9,12 +9,12 @@ import {
   acquireLock,
   detectRuntime,
   KeyValueClient,
-  lockPlaces,
   Raft,
   type StartOptions,
   type TlsOptions,
   tryLock,
 } from "../../../../../mod.ts";
+import { lockPlaces } from "../../../../../src/client/recipes/lock.ts";
 import { splitAtPort } from "../../../../../src/base/address.ts";
 import { joinBytes } from "../../../../../src/base/bytes.ts";
 import { TestAuthority } from "../../../../e2e/kit/certificates.ts";
