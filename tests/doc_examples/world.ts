@@ -5,6 +5,7 @@
  *
  * Usage: npm test -- --only docs
  */
+import assert from "node:assert/strict";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,6 +14,7 @@ import { pathToFileURL } from "node:url";
 import { KeyValueClient, Raft } from "../../mod.ts";
 import { MemoryLog } from "../../src/core/storage/log/memory_log.ts";
 import type { ListedExample } from "../../scripts/test_runner/write_examples.ts";
+import { calls, type Exported } from "./calls.ts";
 
 /** Runs an example in a folder of its own. */
 async function inFolder(run: () => Promise<unknown>): Promise<void> {
@@ -51,11 +53,21 @@ function inWorld(run: () => Promise<unknown>): Promise<void> {
   });
 }
 
+/** Runs an example, and then the functions that it exports. In a doc comment, all must run. */
+async function runExample(name: string, path: string): Promise<void> {
+  const exported = Object.entries<Exported>(await import(pathToFileURL(path).href));
+  for (const [key, value] of exported.filter(([, value]) => typeof value === "function")) {
+    const call = calls[key];
+    if (call !== undefined) await inFolder(() => call(value));
+    else assert.ok(!name.startsWith("src/"), `Add a call of ${key} to calls.ts`);
+  }
+}
+
 const folder = process.env["EXAMPLES"]!;
 const examples: readonly ListedExample[] = JSON.parse(
   await readFile(join(folder, "examples.json"), "utf8"),
 );
 for (const { name, file, usesWorld } of examples) {
-  const run = () => import(pathToFileURL(join(folder, file)).href);
+  const run = () => runExample(name, join(folder, file));
   Deno.test(name, () => usesWorld ? inWorld(run) : inFolder(run));
 }
