@@ -7,6 +7,7 @@ import {
   applyEngineSettings,
   restoreJitThresholds,
 } from "./src/cli/host/process/engine_settings.ts";
+import { disableTracing } from "./src/base/runtime/tracing.ts";
 import { exitOnSignalsIfFirstProcess } from "./src/cli/host/process/first_process.ts";
 import { sourceVersion } from "./src/cli/host/process/source_version.ts";
 import { startTrimmedBinary } from "./src/cli/host/modules/trimmed_binary.ts";
@@ -30,6 +31,7 @@ async function runCommandLine(): Promise<void> {
   restoreJitThresholds();
   exitOnUncaughtErrors();
   exitOnSignalsIfFirstProcess();
+  disableTracing();
 
   const { main } = await import("./src/cli/main.ts");
   const { SystemProcess } = await import("./src/cli/host/system_process.ts");

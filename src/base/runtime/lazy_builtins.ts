@@ -23,6 +23,9 @@ function loadBuiltinModule(name: string): unknown {
 export const childProcess = lazyModuleProxy<typeof import("node:child_process")>(
   "node:child_process",
 );
+export const diagnostics = lazyModuleProxy<typeof import("node:diagnostics_channel")>(
+  "node:diagnostics_channel",
+);
 export const dns = lazyModuleProxy<typeof import("node:dns")>("node:dns");
 export const fs = lazyModuleProxy<typeof import("node:fs")>("node:fs");
 export const net = lazyModuleProxy<typeof import("node:net")>("node:net");

@@ -10,6 +10,7 @@
  * @module
  */
 import { RaftError } from "../../base/errors.ts";
+import { traceRequest } from "../../base/runtime/tracing.ts";
 import { nextTurn } from "../../base/runtime/next_turn.ts";
 import {
   type CallOrigin,
@@ -144,7 +145,7 @@ async function sendAttempts(
     const attempt = origin && new StampedAttempt(origin, call);
     let reply: Uint8Array;
     try {
-      reply = await sender.call(attempt?.request ?? call, signal);
+      reply = await traceRequest("sql", () => sender.call(attempt?.request ?? call, signal));
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
       if (error.applied === "no") return encodeFailure(rejectionFailure(error, signal));
