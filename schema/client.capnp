@@ -418,6 +418,9 @@ struct StatusAnswer {
 
   sqlPageCheck @54 :SqlPageCheck;
   # Null if the node does not run the SQL store, or if SQLite has not yet tested the check.
+
+  isEmbedded @55 :Bool;
+  # True if an application runs the node. Clients then suggest no start command.
 }
 
 struct SqlPageCheck {

@@ -324,6 +324,7 @@ test("the health fields of a status round-trip", () => {
       incomingVoters: [1, 3],
       withoutSpace: [3],
       rolledBack: [2],
+      isEmbedded: true,
       archive: { enabled: false },
       secret: { file: "/etc/raft/secret" },
       sqlExtensions: { names: [] },

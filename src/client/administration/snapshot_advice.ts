@@ -72,10 +72,12 @@ export function saveCopySteps(
     ...needsFile ? [saveSecret] : [],
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
     // Without the pause, it would run the effects that the cluster runs after it has resumed.
-    cliOnlyAdvice(
-      `start the copy without the node's other settings${machine}`,
-      `env -i PATH="$PATH" raft start ${copy} --pause-effects${flagsText(copyFlags)}`,
-    ),
+    {
+      program: `start the copy with dataPath "${copyPath}", listen "${COPY_ADDRESS}", ` +
+        'formation { kind: "existing" } and pauseEffects: true, without backup or discovery',
+      command: `start the copy without the node's other settings${machine}: ` +
+        `env -i PATH="$PATH" raft start ${copy} --pause-effects${flagsText(copyFlags)}`,
+    },
     cliOnlyAdvice(
       `save its data${hasTls ? ", using your client certificate" : ""}`,
       `raft snapshot save FILE -e ${COPY_ADDRESS}${secretFlag}`,

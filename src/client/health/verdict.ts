@@ -51,6 +51,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   const secret = state.statuses.find((status) => status.secret !== undefined)?.secret;
   const tlsFlags = usesTls ? credentialFlags(secret) : [];
   const runsSql = state.statuses.some((status) => status.runsSql);
+  const isEmbedded = state.statuses.some((status) => status.isEmbedded);
   const isOutage = blockers.some(({ code }) => OUTAGES.includes(code));
   const isDegraded = findings.some(({ severity }) => severity !== "info");
   return {
@@ -60,17 +61,22 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
         code === "store_full" || code === "sql_unavailable" || code === "majority_stuck"
       ),
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
-    findings: findings.map((found) => withClusterFlags(found, { tlsFlags, runsSql })),
+    findings: findings.map((found) => withClusterFlags(found, { tlsFlags, runsSql, isEmbedded })),
   };
 }
 
-/** Adds the cluster's flags to the start commands of a finding. */
+/** Adds the cluster's flags to a finding's start commands, or omits them for embedded nodes. */
 function withClusterFlags(
   found: HealthFinding,
-  { tlsFlags, runsSql }: { readonly tlsFlags: readonly string[]; readonly runsSql: boolean },
+  { tlsFlags, runsSql, isEmbedded }: {
+    readonly tlsFlags: readonly string[];
+    readonly runsSql: boolean;
+    readonly isEmbedded: boolean;
+  },
 ): HealthFinding {
   const actions = found.actions.map((one) => {
     if (!one.command) return one;
+    if (isEmbedded && one.code === "start_node") return { ...one, command: null };
     const command = runsSql ? withSqlStore(one.command) : one.command;
     return { ...one, command: withTlsFlags(command, tlsFlags) };
   });

@@ -72,10 +72,10 @@ export const EARLIER_POINT_FIX: Words = {
     "or restore an earlier point: raft backup restore DIR|URL --at INDEX --data NEW_DIR --id ID",
 };
 
-export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
+export const NO_DIRECTORY_FIX = "use the data directory with which the node was started";
 
 /** Advice for a data directory whose node has no id yet. */
-export const UNINITIALIZED_FIX = "the log of raft start --find shows what the node is waiting for";
+export const UNINITIALIZED_FIX = "the node's log shows what it is waiting for";
 
 export const SECOND_START_FIX: readonly string[] = [
   "another node in this process uses the directory: await its stop(), or use another data " +
@@ -127,9 +127,12 @@ export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan 
  * Returns the advice to simply start a node that is a quorum by itself. A recovery would create a
  * second cluster.
  */
-export function justStartFix(path: string, id: NodeId, flags: readonly string[]): string {
+export function justStartFix(path: string, id: NodeId, flags: readonly string[]): Words {
   const rest = startFlagsText([...rescueCopyFlags(path), ...flags]);
-  return `start it: raft start --id ${id} --data ${shellQuote(path)}${rest}`;
+  return {
+    program: `start it with nodeId ${id} and formation { kind: "existing" }`,
+    command: `start it: raft start --id ${id} --data ${shellQuote(path)}${rest}`,
+  };
 }
 
 /**

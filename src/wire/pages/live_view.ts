@@ -32,6 +32,7 @@ export interface LiveStatus extends CopiedFields {
   readonly usesTls?: true;
   readonly secret?: NodeStatus["secret"];
   readonly runsSql?: true;
+  readonly isEmbedded?: true;
 }
 
 /** Reduces a node's status to the fields of the `/live` response. */
@@ -42,6 +43,7 @@ export function liveStatusOf(status: NodeStatus): LiveStatus {
     ...(status.revocations && { usesTls: true }),
     ...(status.secret && { secret: status.secret }),
     ...(status.runsSql && { runsSql: true }),
+    ...(status.isEmbedded && { isEmbedded: true }),
     leaderId: leader?.id ?? 0,
     reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),
   };

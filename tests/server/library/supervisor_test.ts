@@ -354,6 +354,10 @@ describe("Raft.health and Raft.caughtUp", () => {
     assert.equal(await health(), "healthy");
     await world.settle(third.stop());
     assert.equal(await health(), "degraded");
+    const { findings } = await world.settle(first.health());
+    const starts = findings.flatMap(({ actions }) => actions)
+      .filter(({ code }) => code === "start_node");
+    assert.deepEqual(starts.map(({ command }) => command), [null], "the nodes are embedded");
     const { index } = await world.settle(new KeyValueClient(first).put("a", "1"))
       .then(() => world.settle(first.caughtUp()));
     await world.settle(second.stop());

@@ -91,6 +91,17 @@ describe("the status headline", () => {
     ]);
   });
 
+  it("shows no start command while a cluster of embedded nodes forms", () => {
+    const cluster = new MockCluster();
+    cluster.setDown([3]);
+    const members = cluster.view().members.map((member) => ({
+      ...member,
+      status: member.status && { ...member.status, term: 0, isEmbedded: true as const },
+    }));
+    const { problems } = situationOf({ ...cluster.view(), members });
+    assert.deepEqual(problems.map(({ remedies }) => remedies[0]!.command), [null]);
+  });
+
   const faults: Record<string, [string[], (cluster: MockCluster) => void]> = {
     "a node that is dead": [["restart 3"], (cluster) => cluster.setDown([3])],
     "one that is paused": [

@@ -3,7 +3,7 @@
 /** The alternatives to suggest for each unsupported etcd feature. */
 export const ETCD_UNSUPPORTED = {
   downgrade: "to run an older release, follow docs/guides/upgrades-and-restarts.md",
-  members: "change the membership with raft member or raft start --join",
+  members: "change the membership with raft member, or start a new node that joins the cluster",
   snapshot: "save a backup with raft snapshot save FILE",
   users:
     "clients are identified by their certificates; see raft help tls client and raft help access",

@@ -76,8 +76,7 @@ export const FORMATION_FIX: readonly Words[] = [
 ];
 
 export const UNKNOWN_MEMBER_FIX =
-  "check its id, and that every node was started with the same --peers; a new node joins " +
-  "with raft start --join";
+  "check its id, and that every node was started with the same peers; a new node must join instead";
 
 export const WRONG_CLUSTER_FIX: Words = {
   program: "check the addresses, and that clusterName and formation are the same on every node",

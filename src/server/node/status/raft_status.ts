@@ -185,7 +185,8 @@ function commonFields(deps: Deps) {
   const store = hasDatabase(options.stateMachine) && { runsSql: true };
   const file = secretFileIn(options.commandLine?.tlsFlags ?? []);
   const secret = port.certificate?.isFromSecret === true && { secret: { file } };
-  const settings = { ...program, ...list, ...store, ...secret };
+  const host = options.commandLine === undefined && { isEmbedded: true };
+  const settings = { ...program, ...list, ...store, ...secret, ...host };
   return { nodeId, clusterId, clusterName, ...settings, uptimeMs, wallTimeMs };
 }
 

@@ -106,6 +106,7 @@ function formingSituation({ members }: LiveView): ClusterSituation {
     .map(({ id, address }) => `${id}=${address}`).join(",");
   const secured = members.find(({ status }) => status?.usesTls)?.status;
   const tls = secured ? startFlagsText(credentialFlags(secured.secret)) : "";
+  const isEmbedded = members.some(({ status }) => status?.isEmbedded);
   const store = members.some(({ status }) => status?.runsSql) ? " --store sql" : "";
   const absent = members.filter(({ status }) => status === null);
   const missing = absent.length === 0
@@ -119,8 +120,8 @@ function formingSituation({ members }: LiveView): ClusterSituation {
       key: `missing ${id}`,
       description: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
-        text: "Start the node on that machine, with the same --peers list",
-        command: `raft start --id ${id} --listen ${shellQuote(address)} ` +
+        text: "Start the node on that machine, with the same list of peers",
+        command: isEmbedded ? null : `raft start --id ${id} --listen ${shellQuote(address)} ` +
           `--peers ${shellQuote(peers)}${store}${tls}`,
       }],
     })),

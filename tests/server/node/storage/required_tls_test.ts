@@ -71,7 +71,7 @@ describe("a data directory that last ran with required TLS", () => {
 
   it("records TLS use in snapshots, and adds --tls-dir to the start command in the health report", () =>
     afterTls(async (path) => {
-      await using node = await start(path, { tls });
+      await using node = await start(path, { tls, commandLine: { named: [], flags: [] } });
       await new KeyValueClient(node).put("key", "value");
       assert.equal((await node.triggerSnapshot()).meta.usesTls, true);
       const status = node.status();
