@@ -146,10 +146,20 @@ async function mergeChunks(): Promise<void> {
     input: Object.fromEntries(names.map((name) => [name, join(target, `${name}.js`)])),
     external: isRuntimeModule,
     treeshake: false,
+    plugins: [{ name: "ascii_only", renderChunk: escapeNonAscii }],
   });
   rmSync(join(target, "library"), { recursive: true });
   const chunkFileNames = "library/[name]-[hash].js";
   await bundle.write({ dir: target, chunkFileNames, hoistTransitiveImports: false });
+}
+
+/**
+ * Escapes the characters that esbuild has left in comments. After one such character, V8 can need
+ * two bytes for every character of the file.
+ */
+function escapeNonAscii(code: string): string {
+  const escape = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return code.replaceAll(/[\x80-\uffff]/g, escape);
 }
 
 function isRuntimeModule(path: string): boolean {

@@ -56,6 +56,7 @@ export class SimulatedRuntime implements Runtime {
     clock: Clock;
     random: Random;
     memory?: MemoryGauge | undefined;
+    /** @ignore */
     sandbox?: Runtime["sandbox"];
   }) {
     this.process = parts.process;
