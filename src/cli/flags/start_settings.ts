@@ -395,8 +395,8 @@ const configurableSettings = configurable({
     defaultNote: "disabled",
   })),
   apiAllowHost: optional(nameList({
-    summary: "Further host names under which clients reach --api, --etcd or --http, such as the " +
-      "name of a load balancer. A node with a secret lists them in its certificate",
+    summary: "Further host names or IP addresses at which clients reach --api, --etcd or --http, " +
+      "such as a load balancer's. A node with a secret lists them in its certificate",
     defaultNote: "IP addresses, localhost and the members' names",
   })),
   apiTokens: toggle({

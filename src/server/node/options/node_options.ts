@@ -58,7 +58,7 @@ export interface ApiOptions {
    * Additional host names that clients without TLS may use in a URL, such as the name of a load
    * balancer. IP addresses, `localhost`, `host` and the host names of the members are always
    * allowed. Other names are rejected, to prevent DNS rebinding. A node with a cluster secret also
-   * lists these names in its certificate.
+   * lists these hosts in its certificate, so add a floating IPv4 or IPv6 address here too.
    */
   readonly allowedHosts?: readonly string[] | undefined;
   /**

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { withoutFinalDot } from "../../../base/address.ts";
+import { bareIpv6, withoutFinalDot } from "../../../base/address.ts";
 import type { Routes } from "../../../base/runtime/runtime.ts";
 import type { ServerIssuer } from "../../../wire/security/secret_reader.ts";
 
@@ -36,7 +36,7 @@ export function serverIssuer(
   };
 }
 
-/** A certificate contains neither the zone of an IPv6 address nor a final dot. */
+/** A certificate contains no brackets, no zone of an IPv6 address and no final dot. */
 function certificateHost(host: string): string {
-  return withoutFinalDot(host.replace(/%.*/, ""));
+  return bareIpv6(host) ?? withoutFinalDot(host);
 }
