@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each description says what to do.
-# docs/reference/troubleshooting.md has the impact, cause and action for each alert.
+# docs/reference/troubleshooting.md has an entry for each alert.
 #
 #   rule_files: [raft_alerts.yml]
 #
