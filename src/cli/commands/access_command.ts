@@ -123,8 +123,8 @@ async function updateAccessRules(
 export const accessList = declareCommand({
   name: "access ls",
   summary: "List the access rules for keys and SQL",
-  description: "Without rules, a client can do everything that its role allows. With rules, " +
-    "clients can do only what a rule allows. Operators always have full access.",
+  description: "Without rules, a client can do everything that its role allows. Rules never " +
+    "restrict operators.",
   examples: {
     "raft access ls": "list all rules",
     "raft access ls -o json": "list all rules as JSON",
@@ -140,11 +140,10 @@ export const accessAllow = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Allow a client to read or write keys with a prefix, or SQL",
-  description: "Requires an operator certificate. Rules do not restrict operators. The first " +
-    "rule turns access control on: after that, other clients can do only what a rule allows. " +
-    "Write access includes read access. A single rule must cover all the keys of a request. " +
-    "On a SQL cluster, only --sql and the empty prefix grant SQL. The first rule there needs " +
-    "confirmation or --yes, because it cuts off the other SQL clients.",
+  description: "Requires an operator certificate. After the first rule, clients other than " +
+    "operators can do only what a rule allows. Write access includes read access. On a SQL " +
+    "cluster, the first rule needs a confirmation or --yes, because it cuts off the other SQL " +
+    "clients.",
   examples: {
     "raft access allow web write web/": "let client web write keys under web/",
     "raft access allow report read ''": "let client report read every key",

@@ -42,11 +42,8 @@ function displayedValue({ raw, source, field }: ResolvedField): string | null {
 export const configShow = declareCommand({
   name: "config show",
   summary: "Show the settings in effect",
-  description:
-    "A flag overrides an environment variable, which overrides the configuration file, which " +
-    "overrides the default. --explain shows the source of each value. Settings that raft " +
-    "start would reject are reported on standard error. The JSON output can be used as a " +
-    "configuration file.",
+  description: "Settings that raft start would reject are reported on standard error. The JSON " +
+    "output can be used as a configuration file.",
   examples: {
     "raft config show --explain": "show the source of each value",
     "raft config show --config raft.json -o json":

@@ -7,10 +7,9 @@ import { declareCommand } from "../command.ts";
 export const dateReset = declareCommand({
   name: "date reset",
   summary: "Set the date of a typed state machine to the voters' clocks",
-  description: "If the voters' clocks were ahead, the date that handlers see stands still until " +
-    "the clocks reach it, and timers wait. Correct the clocks, and then run this command to set " +
-    "the date back. Timers that were scheduled with afterMs under the wrong date move with it. " +
-    "Other timers, and dates that handlers have stored, do not change. It is safe to repeat.",
+  description: "If the voters' clocks were ahead, correct them, and then run this command. " +
+    "Timers that were scheduled with afterMs under the wrong date move with it. Other timers, " +
+    "and dates that handlers have stored, do not change. The command is safe to repeat.",
   examples: { "raft date reset": "after health has reported date_ahead" },
   async run(context) {
     const reset = await callLeader<DateReset>(context, { action: "reset_date" });

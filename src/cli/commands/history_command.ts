@@ -28,9 +28,8 @@ function historyRetentionResult(history: KvHistoryResult): CommandResult {
 export const history = declareCommand({
   name: "history",
   summary: "Show how much key history is retained",
-  description: "The cluster retains recent changes to keys, so that watches miss no events, and " +
-    "raft get and raft ls can read an earlier --revision. The oldest changes are discarded when " +
-    "the history exceeds its count limit or its size limit.",
+  description: "Watches, raft undelete and reads with --revision use the history of recent " +
+    "changes.",
   examples: {
     "raft history": "show the retained history and its limits",
     "raft history --field keptFrom": "only the oldest retained revision",
@@ -46,11 +45,9 @@ export const historyKeep = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Set the retention limits of the key history",
-  description:
-    "Changes beyond the new limits are discarded immediately. Every node keeps the history in " +
-    "memory: a change takes about 200 bytes, plus the previous value of the key. The last " +
-    "revision is retained regardless of its size. While the cluster rejects writes for lack of " +
-    "disk space or memory, the leader discards the whole history.",
+  description: "Changes beyond the new limits are discarded immediately, except for the last " +
+    "revision. Every node keeps the history in memory: a change takes about 200 bytes, plus the " +
+    "previous value of the key.",
   examples: {
     "raft history keep --changes 1000000 --size 512MiB":
       "retain up to 1,000,000 changes or 512 MiB",

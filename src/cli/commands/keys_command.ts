@@ -50,12 +50,9 @@ export const get = declareCommand({
   name: "get",
   summary: "Read a key",
   description: "Prints the value. If the output is piped, it is exactly the stored bytes. On a " +
-    "terminal, control characters are escaped, and a newline is added. " +
-    "Exits with code 3 if the key does not exist.\n\nReads are " +
-    "linearizable by default: they see every write that was acknowledged before the read " +
-    "started. Use --consistency to change that.\n\nWith --history, it lists the writes, " +
-    "deletions and expiries of the key, newest first, as far back as the cluster retains them " +
-    "(see raft history). It also works for a deleted key.",
+    "terminal, control characters are escaped, and a newline is added. Exits with code 3 if the " +
+    "key does not exist.\n\n" +
+    "--history also works for a deleted key, as far back as raft history reaches.",
   examples: {
     "raft get greeting": "print the value",
     "raft get photo > photo.jpg": "save the exact bytes",
@@ -186,12 +183,10 @@ export const put = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Write a key",
-  description: "The command returns after the write is durable on a majority of the voters. A " +
-    "condition is checked atomically with the write. If the condition is false, nothing changes " +
-    "and the exit code is 4.\n\nA key with --ttl or --lease expires automatically. Expiry uses " +
-    "the cluster's clock, which pauses while there is no leader. A later put without these " +
-    "flags makes the key permanent.\n\nIf the response is lost (exit code 7), repeat the " +
-    "command with the --request-id from the error message. The write is never applied twice.",
+  description: "The command returns after the write is durable on a majority of the voters. If a " +
+    "condition is false, nothing changes and the exit code is 4. A put without --ttl or --lease " +
+    "makes an expiring key permanent.\n\n" +
+    "After exit code 7, repeat the command with the --request-id from the error message.",
   examples: {
     "raft put greeting hello": "write",
     "raft put photo --file photo.jpg": "from a file",
@@ -267,8 +262,7 @@ export const incr = declareCommand({
   name: "incr",
   isWrite: true,
   summary: "Increment a key that holds an integer",
-  description: "A key that does not exist counts as 0. A retry with the same --request-id is " +
-    "not applied twice.",
+  description: "A key that does not exist counts as 0.",
   examples: {
     "raft incr visits": "add 1",
     "raft incr stock -5": "subtract 5",

@@ -12,14 +12,10 @@ export const learn = declareCommand({
   name: "learn",
   isConfirmationOnly: true,
   summary: "Write a web page that teaches Raft",
-  description: "The page runs a simulated cluster with the same rules as a real one. You can " +
-    "kill nodes, partition the network, write keys and rewind time. There are five lessons, " +
-    "each with an exercise. The file needs no server and no network. Every node started with " +
-    "--http serves the same page at /learn.\n\nTo publish the page, copy the file to any web " +
-    "server, under any name. The page can create a link to a moment in the simulation. Such a " +
-    "link contains the page's own address, so other people can open it only if the page is " +
-    "published.\n\nAn existing file is replaced only with --overwrite. If FILE is -, the page " +
-    "is written to standard output.",
+  description: "The page has five lessons on a simulated cluster, in which you can kill nodes, " +
+    "partition the network and rewind time. It needs no server. Its links to a moment in the " +
+    "simulation work for other people only if you publish the file. Every node started with " +
+    "--http serves the same page at /learn.",
   examples: {
     "raft learn": "write raft-learn.html, to open in a browser",
     "raft learn - > /var/www/html/raft.html": "publish the page, so that its links can be shared",

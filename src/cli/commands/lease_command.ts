@@ -29,8 +29,7 @@ export const leaseGrant = declareCommand({
   isWrite: true,
   summary: "Create a lease",
   description: "Prints the id of the new lease. Keys written with --lease ID are deleted when " +
-    "the lease is revoked, or when it expires after DUR without a keep-alive. Expiry uses the " +
-    "cluster's clock, which pauses while there is no leader.",
+    "the lease is revoked, or after DUR without a keep-alive.",
   examples: {
     "raft lease grant 30s": "create a lease with a 30-second TTL, and print its id",
     "raft put workers/7 here --lease 42": "then attach a key to lease 42",
@@ -65,10 +64,9 @@ export const leaseKeep = declareCommand({
   summary: "Keep a lease alive",
   returnsProgramCode: true,
   description: "Resets the remaining time of the lease to its full TTL. An expired lease cannot " +
-    "be renewed (exit code 3).\n\nWith -- CMD, the lease is renewed repeatedly while CMD runs, " +
-    "and the exit code is that of CMD. If renewals fail for too long, CMD is stopped before the " +
-    "lease can expire (exit code 123). A service that must keep running during a cluster outage " +
-    "should instead be registered by a separate loop, which renews the lease without -- CMD.",
+    "be renewed (exit code 3).\n\n" +
+    "With CMD, the lease is renewed while CMD runs, and the exit code is that of CMD. If " +
+    "renewals fail for too long, CMD is stopped before the lease can expire (exit code 123).",
   examples: {
     "raft lease keep 42": "renew once; repeat before the lease expires",
     "raft lease keep 42 -- ./worker": "run ./worker, and keep lease 42 alive until it exits",
@@ -144,9 +142,8 @@ async function readLeaseWithKeys(
 export const leaseShow = declareCommand({
   name: "lease show",
   summary: "Show a lease and its keys",
-  description: "Shows the remaining time of the lease and the keys attached to it. Exits with " +
-    "code 3 if the lease does not exist. If an etcd client chose an id for the lease, that id " +
-    "is also shown, in etcdctl's format.",
+  description: "Exits with code 3 if the lease does not exist. If an etcd client chose an id for " +
+    "the lease, that id is also shown, in etcdctl's format.",
   examples: {
     "raft lease show 42": "the remaining time and the keys",
     "raft lease show 42 --field remainingMs": "milliseconds",

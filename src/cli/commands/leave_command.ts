@@ -66,13 +66,10 @@ export const leave = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Remove a node gracefully; a standby node takes over its vote",
-  description: "Without ID, the node at the endpoint leaves; there must be exactly one " +
-    "endpoint. If the node is the leader, it transfers leadership first. If a spare (a standby " +
-    "node without a vote) has caught up, the same membership change makes it a voter. The " +
-    "command is refused (exit 10) for the last voter, or if the remaining reachable voters " +
-    "would not be a quorum.\n\nThe node exits with code 8 when it learns of its removal. It " +
-    "can rejoin only with an empty data directory. With raft start --leave-on-stop, a node " +
-    "leaves whenever it is stopped, and rejoins at its next start.",
+  description: "Without ID, the node at the only endpoint leaves. A leader transfers leadership " +
+    "first. The command is refused (exit 10) for the last voter, or if the remaining reachable " +
+    "voters would not be a quorum.\n\n" +
+    "The node exits with code 8, and can rejoin only with an empty data directory.",
   examples: {
     "raft leave": "remove the node on this machine",
     "raft leave -e 10.0.0.3:7238": "remove the node at this address",

@@ -309,16 +309,15 @@ function compactedFailure(cause: RevisionCompactedError): CommandFailure {
 export const ls = declareCommand({
   name: "ls",
   summary: "List keys",
-  description: "Prints every key, sorted in byte order. With --limit, it stops after that many " +
-    "keys and prints the command for the next page on stderr.\n\n--match takes a pattern for " +
-    "the whole key: * matches any text including /, ? matches one character, and [a-z] or [!a-z] " +
-    "matches one character of a set. A backslash makes the next character literal.\n\n" +
-    "--one-level lists the keys like a directory: keys that have another / after PREFIX appear " +
-    "as one line that ends with that /. In JSON, these lines are in the field prefixes, and the " +
-    "field last has the key for --after.\n\nA listing shows the keys at one " +
-    "revision, even if clients write in the meantime. If that state is compacted before all of " +
-    "it was read, the command exits with code 3.\n\n--timeout applies to the whole listing. " +
-    "Without it, each page may take 5s.",
+  description: "Prints the keys at one revision, in byte order. If that revision is compacted " +
+    "during the listing, the exit code is 3. With --limit, the command for the next page is " +
+    "printed on stderr.\n\n" +
+    "--match takes a pattern for the whole key: * matches any text including /, ? matches one " +
+    "character, and [a-z] or [!a-z] matches one character of a set. A backslash makes the next " +
+    "character literal.\n\n" +
+    "With --one-level, JSON output has the sub-prefixes in the field prefixes, and the key for " +
+    "--after in the field last.\n\n" +
+    "--timeout applies to the whole listing. Without it, each page may take 5s.",
   examples: {
     "raft ls": "every key",
     "raft ls users/ --values": "keys with a prefix, and their values",

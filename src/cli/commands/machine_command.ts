@@ -76,12 +76,9 @@ export const propose = declareCommand({
   name: "propose",
   isWrite: true,
   summary: "Send a command to a custom state machine",
-  description: "For clusters started with raft start --state-machine. Prints the result of the " +
-    "command. If the output is piped, it is exactly the result's bytes. The exit code is 4 if " +
-    "the handler of a typed state machine throws, and 2 if the command is invalid.\n\n" +
-    "If the response is " +
-    "lost (exit code 7), repeat the command with the --request-id from the error message. It is " +
-    "never applied twice.",
+  description: "Prints the result of the command. If the output is piped, it is exactly the " +
+    "result's bytes. The exit code is 4 if a typed handler throws, and 2 if the command is " +
+    "invalid. After exit code 7, repeat the command with the --request-id from the error message.",
   examples: {
     "raft propose 5": "send the text 5",
     "raft propose --file order.json && ship": "send a file, and stop if the handler throws",
@@ -106,10 +103,8 @@ export const propose = declareCommand({
 export const query = declareCommand({
   name: "query",
   summary: "Send a read-only query to a custom state machine",
-  description: "For clusters started with raft start --state-machine. Prints the result of the " +
-    "query. If the output is piped, it is exactly the result's bytes. Queries are linearizable " +
-    "by default; use --consistency to change that. The exit code is 4 if the handler of a typed " +
-    "state machine throws, and 2 if the query is invalid.",
+  description: "Prints the result of the query. If the output is piped, it is exactly the " +
+    "result's bytes. The exit code is 4 if a typed handler throws, and 2 if the query is invalid.",
   examples: {
     "raft query total": "send the text total",
     "raft query '' --consistency stale": "an empty query, served by any node",

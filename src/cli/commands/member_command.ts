@@ -79,11 +79,9 @@ function startNotes(command: string, isWitness: boolean): string[] {
 export const memberLs = declareCommand({
   name: "member ls",
   summary: "List the members of the cluster",
-  description:
-    "Voters elect the leader and commit writes. Learners receive the log but do not vote. In " +
-    "the VOTER column, soon means that the node becomes a voter once it has caught up. A " +
-    "spare is a standby learner that is promoted when the cluster needs another voter. If " +
-    "there is no leader, the list comes from the most up-to-date node.",
+  description: "In the VOTER column, soon means that the node becomes a voter once it has caught " +
+    "up. A spare is a standby node without a vote. If there is no leader, the list comes from " +
+    "the most up-to-date node.",
   examples: {
     "raft member ls": "ids, addresses and voting status",
     "raft member ls -o json": "list the members as JSON",
@@ -127,12 +125,9 @@ export const memberAdd = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Add a node, first as a learner",
-  description:
-    "The node starts as a learner: it receives the log but does not vote. It becomes a voter " +
-    "automatically once it has caught up, unless you pass --learner. A wrong address " +
-    "therefore cannot cause a loss of quorum: just remove the node again.\n\nAfterwards, " +
-    "start the node with the command that is printed. You can skip member add: a node started " +
-    "with --join adds itself.",
+  description: "The node becomes a voter once it has caught up, so a wrong address cannot cause " +
+    "a loss of quorum. Start the node with the command that is printed. A node that starts with " +
+    "--join adds itself, and does not need this command.",
   examples: {
     "raft member add 4 10.0.0.4:7238": "add node 4, which becomes a voter once it has caught up",
     "raft member add 4 10.0.0.4:7238 --learner": "add node 4 as a replica that never votes",
@@ -223,12 +218,10 @@ export const memberRemove = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Remove a node from the cluster",
-  description:
-    "The node exits with code 8 when it learns of its removal. Its data directory cannot be " +
-    "used again: a node with the same id can rejoin only with an empty directory. If the node " +
-    "is the leader, it transfers leadership first. The command is refused (exit code 10) if " +
-    "the remaining working voters would not be a quorum, because the cluster could then " +
-    "neither accept writes nor undo the removal.",
+  description: "The node exits with code 8, and can rejoin only with an empty data directory. A " +
+    "leader transfers leadership first. The command is refused (exit code 10) if the remaining " +
+    "working voters would not be a quorum, because the cluster could then neither accept writes " +
+    "nor undo the removal.",
   examples: {
     "raft member remove 3": "remove node 3 permanently",
     "raft member replace 3 4 10.0.0.4:7238": "remove node 3 and add node 4 in one step",
@@ -259,12 +252,9 @@ export const memberReplace = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Replace a lost node with a new one, in one step",
-  description:
-    "Removes OLD and adds NEW in one membership change. NEW starts as a learner and becomes a " +
-    "voter once it has caught up. Until then, the cluster has one fewer voter. If OLD still " +
-    "works, you can avoid that: run raft member add, then raft wait member NEW voter, then " +
-    "raft member remove. If OLD is the witness, NEW becomes the witness; this takes two " +
-    "membership changes.",
+  description: "The cluster has one fewer voter until NEW has caught up. If OLD still works, you " +
+    "can avoid that: add NEW, wait until it is a voter, and then remove OLD. If OLD is the " +
+    "witness, NEW becomes the witness, which takes two membership changes.",
   examples: {
     "raft member replace 3 4 10.0.0.4:7238": "replace the lost node 3 with a new node 4",
   },
@@ -325,11 +315,9 @@ export const memberSet = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Change the address of a member",
-  description: "Use this after moving a node together with its data directory. First start the " +
-    "node with --listen or --advertise set to the new address, then run this command. The " +
-    "leader tests the new address first. The command is refused (exit 10) if the member does " +
-    "not respond there, or if the other reachable voters would not be a quorum. --force skips " +
-    "these checks.",
+  description: "First start the node with --listen or --advertise set to the new address. The " +
+    "command is refused (exit 10) if the member does not respond there, or if the other " +
+    "reachable voters would not be a quorum.",
   examples: {
     "raft member set 3 --address 10.0.1.3:7238":
       "record the new address of node 3 after it has moved",
@@ -368,12 +356,10 @@ export const transfer = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Transfer leadership to another node",
-  description:
-    "The leader brings the target node up to date and makes it start an election. Writes pause " +
-    "for a few milliseconds, and none are lost. Without ID, the target is the most up-to-date " +
-    "voter or, if priorities differ, a healthy one with the highest --leader-priority. The former " +
-    "leader's priority has no effect until it restarts or leads again, unless the target's is " +
-    "higher.",
+  description: "Writes pause for a few milliseconds, and none are lost. Without ID, the target " +
+    "is the most up-to-date voter or, if priorities differ, a healthy one with the highest " +
+    "--leader-priority. The former leader's priority has no effect until it restarts or leads " +
+    "again, unless the target's is higher.",
   examples: {
     "raft transfer": "make the most up-to-date voter the leader",
     "raft transfer 2": "make node 2 the leader",
@@ -401,13 +387,11 @@ export const drain = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Prepare a node for maintenance: no leadership, no vote",
-  description: "If the node is the leader, it transfers leadership. It then becomes a learner, " +
-    "which still receives the log. Stopping it afterwards causes no election, and all voters " +
-    "stay up. The command is refused (exit 10) unless a quorum of the other voters is " +
-    "reachable and can store entries, so it also checks that the node is safe to stop. " +
-    "raft undrain reverses it.\n\nA " +
-    "witness keeps its vote when drained. So does a server in a cluster of two servers and a " +
-    "witness. The other two members keep the quorum while the node is stopped.",
+  description: "The node transfers any leadership and becomes a learner, so stopping it causes " +
+    "no election. The command is refused (exit 10) unless a quorum of the other voters is " +
+    "reachable and can store entries.\n\n" +
+    "A witness keeps its vote when drained. So does a server in a cluster of two servers and a " +
+    "witness.",
   examples: {
     "raft drain 2": "prepare node 2 to be stopped",
     "raft undrain 2": "afterwards",
@@ -455,10 +439,8 @@ export const undrain = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Make a drained node a voter again once it has caught up",
-  description:
-    "Reverses raft drain. The node becomes a voter automatically once its log has caught up. To " +
-    "wait for that, run raft wait member ID voter. A node that was a spare (a standby node " +
-    "without a vote) before the drain becomes a spare again.",
+  description: "Reverses raft drain. To wait for the vote, run raft wait member ID voter. A node " +
+    "that was a spare before the drain becomes a spare again.",
   examples: { "raft undrain 2": "give node 2 its vote back after maintenance" },
   arguments: idArgument,
   async run(context, { arguments: { id } }) {

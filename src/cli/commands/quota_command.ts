@@ -40,13 +40,9 @@ export const quotaSet = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Set the maximum size of the store",
-  description:
-    "After the store reaches its quota, it rejects writes (exit code 10, nothing applied) until " +
-    "5% of the quota is free. Reads, deletes, lease expiry and membership changes still work. " +
-    "raft status and raft health warn at 90% of the quota, and report when the store is full. " +
-    "Every node keeps the store in memory, and needs 1.5 times its size, plus 100 bytes per " +
-    "key, plus 256 MiB. On a SQL cluster, the quota covers only the keys. It is 8 MiB by " +
-    "default, and at most 32 MiB.",
+  description: "A full store rejects writes with exit code 10, until 5% of the quota is free. " +
+    "Reads, deletes, lease expiry and membership changes still work. On a SQL cluster, the quota " +
+    "covers only the keys.",
   examples: {
     "raft quota set 2GiB": "limit the store to 2 GiB, which suits nodes with 4 GiB of memory",
     "raft quota set none": "no limit (the default)",

@@ -252,12 +252,11 @@ function survivorToJson(survivor: SurvivingDirectory, plan: RecoveryPlan): JsonO
 export const recoverPlan = declareCommand({
   name: "recover plan",
   summary: "Compare surviving data directories after quorum loss",
-  description: "Reads the data directories of the surviving nodes without changing them. It " +
-    "shows which directory is the most up to date, whether recovering from it may lose " +
-    "acknowledged writes, and the command that creates a new cluster from it. Stop the nodes " +
-    "first.\n\nIf the surviving nodes are a quorum, no recovery is needed, and the command " +
-    "reports that.\n\nSTATE is keep (the best directory), whole (intact), damaged, witness, or " +
-    "no candidate (not usable for recovery).",
+  description: "Shows which directory is the most up to date, whether a recovery is needed, " +
+    "which writes it may lose, and the command that performs it. Stop the nodes first. The " +
+    "command changes nothing.\n\n" +
+    "STATE is keep (the best directory), whole (intact), damaged, witness, or no candidate (not " +
+    "usable for recovery).",
   examples: {
     "raft recover plan raft-data/1": "check the only surviving directory",
     "raft recover plan a/data b/data -o json": "compare copies from two machines",
@@ -349,17 +348,13 @@ export const recoverApply = declareCommand({
   name: "recover apply",
   isConfirmationOnly: true,
   summary: "Create a new cluster from one surviving node",
-  description: "Use this only if the cluster has permanently lost its quorum. The data of this " +
-    "node becomes a new cluster with a new cluster id, and this node is its only member. The " +
-    "other members are locked out, and exit with code 8 if they come back.\n\nWarning: " +
-    "acknowledged writes that this node never received are lost.\n\nWhen the new cluster first " +
-    "starts, its revisions jump by 10^12 (index 1524 becomes revision 1000000001524), so that " +
-    "it never reuses a revision of the old cluster. If you recover the same old cluster a second " +
-    "time, from another member, pass a recent revision of the first recovered cluster to " +
-    "--above.\n\nFirst compare all surviving directories with raft recover plan. --confirm " +
-    "takes the id or the name of the old cluster. Without it, the command only shows what " +
-    "would be lost (exit 10). If the command is interrupted, no node can start in the " +
-    "directory until you run the same command again.",
+  description: "Use this only if the cluster has permanently lost its quorum, and run raft " +
+    "recover plan first. This node becomes the only member of a new cluster. The other members " +
+    "exit with code 8 if they come back.\n\n" +
+    "Warning: acknowledged writes that this node never received are lost.\n\n" +
+    "Without --confirm, the command only shows what would be lost (exit 10). If it is " +
+    "interrupted, run it again. Revisions jump by 10^12. If you recover the same cluster a " +
+    "second time, pass a recent revision of the first recovered cluster to --above.",
   examples: {
     "raft recover plan data/1 data/3": "first compare the directories",
     "raft recover apply --data data/1 --id 1 --confirm 54e1aad9614fe6f99083e4275128ec3b":
@@ -419,21 +414,14 @@ export const recoverRejoin = declareCommand({
   name: "recover rejoin",
   isConfirmationOnly: true,
   summary: "Repair a damaged data directory from the other nodes",
-  description:
-    "Reinitializes the data directory. The node keeps its id, but the cluster treats it like a " +
-    "node with a new disk. Nothing is deleted: the old log, votes and snapshots move to a " +
-    "subdirectory that raft recover plan and raft log verify can read. Verified data is copied " +
-    "back, unless you pass --keep-nothing: the newest intact snapshot, and the log after it up " +
-    "to the first damaged record. Typed state always comes from the leader." +
-    "\n\nWhen the node starts, it asks the leader to let it " +
-    "rejoin. The cluster removes the node's vote, sends the missing data, and restores the " +
-    "vote once the node has caught up. Until then, the other voters must be a majority " +
-    "without this node.\n\nThe command has two requirements. First, the directory must be " +
-    "damaged, or the node's state must have diverged from the other nodes. Second, the " +
-    "other voters recorded in the directory must be a majority. Use --force if nothing is " +
-    "damaged, or if more voters were added later. The command is always refused for a " +
-    "newer data format, an unreadable file, or the only voter of a cluster.\n\nRunning it " +
-    "again completes an interrupted run, and otherwise changes nothing.",
+  description: "Moves the old files to a subdirectory that raft recover plan can read, and " +
+    "copies back the newest intact snapshot and the intact log after it. Typed state always " +
+    "comes from the leader. The node keeps its id, but has no vote until it has caught up. The " +
+    "other voters must be a majority without it.\n\n" +
+    "Without --force, the directory must be damaged or the state must have diverged, and the " +
+    "other voters that the directory records must be a majority. The command is always refused " +
+    "for a newer data format, an unreadable file, or the only voter of a cluster.\n\n" +
+    "Running it again completes an interrupted run, and otherwise changes nothing.",
   examples: {
     "raft recover rejoin --data /var/lib/raft":
       "prepare the directory of a stopped node; then start the node",

@@ -63,15 +63,13 @@ function adviceFor(
 export const recoverRetire = declareCommand({
   name: "recover retire",
   summary: "Permanently stop one of two clusters with the same name",
-  description: "Use this if two clusters with the same name are running (a fork). It retires " +
-    "(permanently stops) every node of the cluster with this id, found through --endpoints. Each " +
-    "node records that it is retired, excludes its cluster's backups from --restore latest, and " +
-    "exits with code 8. No file is deleted.\n\nWarning: writes that only the retired cluster has " +
-    "are not copied to the remaining cluster.\n\n" +
+  description: "Retires every node of this cluster id that is found through --endpoints. Each " +
+    "node excludes its cluster's backups from --restore latest, and exits with code 8. No file " +
+    "is deleted.\n\n" +
+    "Warning: writes that only the retired cluster has are not copied to the remaining " +
+    "cluster.\n\n" +
     "The command needs the operator role, but no quorum. Without --confirm it only lists the " +
-    "nodes (exit 10). If a member may still be running, it is listed and the exit code is 5.\n\n" +
-    "A retired node that is started again with --find moves its old files to a replaced-… " +
-    "subdirectory and joins the remaining cluster.",
+    "nodes (exit 10). If a member may still be running, it is listed and the exit code is 5.",
   examples: {
     "raft recover retire 54e1aad9614fe6f99083e4275128ec3b -e 10.0.0.4:7238":
       "list the nodes that would be stopped, and change nothing",

@@ -14,11 +14,10 @@ import { readSecret } from "../read_secret.ts";
 export const secretNew = declareCommand({
   name: "secret new",
   summary: "Create the secret that secures a cluster",
-  description: "Prints a new secret, or writes it to a file that only the owner can read. The " +
-    "command never overwrites a file.\n\n" +
-    "Give the secret to every node and operator, in RAFT_SECRET or with --secret-file. Each " +
-    "cluster needs its own secret. The secret grants full access, so give an application a " +
-    "credential from raft tls token or raft tls client instead.",
+  description: "Prints a new secret, or writes it to a new file that only the owner can read. " +
+    "Give it to every node and operator of one cluster, in RAFT_SECRET or with --secret-file. It " +
+    "grants full access, so give applications a credential from raft tls token or raft tls " +
+    "client instead.",
   examples: {
     "raft secret new": "print a secret for RAFT_SECRET",
     "raft secret new raft.secret": "create a file for --secret-file",

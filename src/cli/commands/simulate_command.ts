@@ -315,14 +315,12 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
 export const simulate = declareCommand({
   name: "simulate",
   summary: "Test simulated clusters with fault injection",
-  description: "Each seed runs a cluster of production nodes and clients in virtual time, on a " +
-    "simulated network and simulated disks. The simulator injects crashes, partitions, full " +
-    "disks, disk failures and other faults. It checks every response: no acknowledged write may " +
-    "be lost, and the client history must be linearizable.\n\nThe same seed and options produce " +
-    "the same run on every machine. A failing run is minimized, and printed with a command that " +
-    "reproduces it exactly. The exit code is 1 if any check fails. Ctrl-C stops the run " +
-    "early.\n\nWith --incident, the recorded inputs of each node are replayed on the Raft core. " +
-    "The exit code is 1 if the core fails or behaves differently from the recording.",
+  description: "Each seed runs real nodes and clients in virtual time, with crashes, partitions " +
+    "and disk faults. No acknowledged write may be lost, and the client history must be " +
+    "linearizable.\n\n" +
+    "The same seed and options produce the same run on every machine. A failing run is " +
+    "minimized, and printed with a command that reproduces it. The exit code is 1 if a check " +
+    "fails, or if the replay of --incident differs from the recording.",
   examples: {
     "raft simulate": "one random seed, 30 s of virtual time",
     "raft simulate --seed 1 --seeds 100": "run seeds 1 to 100",

@@ -194,16 +194,12 @@ function statusLines(view: ClusterView, verdict: HealthVerdict, style: Style): s
 export const status = declareCommand({
   name: "status",
   summary: "Show the members, the leader and replication progress",
-  description:
-    "Requests the status of every member. REACHABLE is NO if the member does not respond or the " +
-    "leader has no connection to it, indirect if only other members reach it, and no data if " +
-    "it responds with an empty data directory. MATCH is " +
-    "the last log index that the member is known to have, and LAG is the number of entries " +
-    "that it is behind the leader. Unknown values are shown as -. The line below the table is " +
-    "the result of raft health. PRIORITY appears if a server's --leader-priority is not " +
-    "normal.\n\nIf the state machine declares versions, MACHINE shows the " +
-    "versions that a node supports, and NEEDS shows the oldest version that its log or " +
-    "snapshot still requires.",
+  description: "REACHABLE is NO if the member does not respond or the leader has no connection " +
+    "to it, indirect if only other members reach it, and no data if its data directory is empty. " +
+    "MATCH is the member's last known log index, and LAG is the number of entries that it is " +
+    "behind. Unknown values are shown as -. The result of raft health follows the table.\n\n" +
+    "If the state machine declares versions, MACHINE shows the versions that a node supports, " +
+    "and NEEDS shows the oldest version that its log or snapshot still requires.",
   examples: {
     "raft status": "the cluster at a glance",
     "raft status --watch": "refresh every second, until Ctrl-C",
@@ -300,11 +296,9 @@ export const health = declareCommand({
   name: "health",
   summary: "Check cluster health; the exit code shows the result",
   description: "Shows whether the cluster accepts writes, how many more failures it survives, " +
-    "and what to do.\n\nhealthy (exit 0): a majority confirms the leader, and every member " +
-    "responds and follows it.\ndegraded (exit 4): the cluster has a quorum, but needs attention; " +
-    "for example, a member is unreachable or lagging, the voters are changing, or a backup is " +
-    "late.\nno_quorum (exit 6): there is no leader or no majority, or every voter is " +
-    "stuck.\nunknown (exit 5): no node responds.",
+    "and what to do.\n\n" +
+    "The exit code is 0 for healthy, and 4 for degraded: the cluster has a quorum, but needs " +
+    "attention. It is 6 for no_quorum, and 5 for unknown: no node responds.",
   examples: {
     "raft health && echo fine": "print fine only if the cluster is healthy",
     "raft health -o json": "print JSON, with a code for each problem",

@@ -75,13 +75,11 @@ function detailsOf(item: WorkPage["items"][number]): string[][] {
 export const workLs = declareCommand({
   name: "work ls",
   summary: "List the timers and effects of a typed state machine",
-  description: "Lists failed work, then effects, then timers, each with the oldest first. " +
-    "With an ID, prints all fields of that item. Only operators may use this command.\n\n" +
-    "The state failed means that the handler of a timer or of an effect's outcome threw an " +
-    "error. An effect is set_aside after three leaders have failed during its attempts. A timer " +
-    "is blocked if no schema accepts its input. A new leader counts the attempts of a pending " +
-    "effect from 0.\n\nIn JSON output, input is JSON text. It ends after 1,000 characters, or " +
-    "after 1,000,000 with an ID, and isTruncated is then true.",
+  description: "Lists failed work, then effects, then timers, each with the oldest first. With " +
+    "an ID, prints all fields of that item. Only operators may use this command. A new leader " +
+    "counts the attempts of a pending effect from 0.\n\n" +
+    "In JSON output, input is JSON text. It ends after 1,000 characters, or after 1,000,000 with " +
+    "an ID, and isTruncated is then true.",
   examples: {
     "raft work ls --state failed": "list the failed work with its errors",
     "raft work ls --name charge --json": "list the requests of one effect",

@@ -160,7 +160,7 @@ export const nodeSettings = configurable({
   witnessStoreBytes: size({
     flag: "witness-store",
     summary: "On a witness: maximum size of the log entries that it stores while a server is " +
-      "unreachable",
+      "unreachable. Repeat it at every start",
     ...SETTING_RANGES.witnessStoreBytes,
     defaultText: formatSize(WITNESS_STORE_BYTES_DEFAULT),
   }),
@@ -220,7 +220,8 @@ const configurableSettings = configurable({
   }),
   peers: optional(peerList({
     placeholder: "1=H:P,2=H:P,…",
-    summary: "On the first start: create a new cluster with these members, including this node",
+    summary: "On the first start: create a new cluster with these members, including this node. " +
+      "Use the same list on each",
   })),
   join: optional(addressList({
     summary: "On the first start: join the existing cluster at these addresses. The node is a " +
@@ -261,8 +262,8 @@ const configurableSettings = configurable({
       "nodes automatically, at most once a day",
   }),
   leaveOnStop: toggle({
-    summary: "Leave the cluster on every shutdown, as raft leave does. Use it if the data " +
-      "directory does not survive a restart",
+    summary: "Leave the cluster on every shutdown, as raft leave does, and rejoin at the next " +
+      "start. Use it if the data directory does not survive a restart",
   }),
   learner: toggle({
     summary: "With --join or --find: remain a learner, which replicates the data but does not " +

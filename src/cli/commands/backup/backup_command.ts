@@ -195,16 +195,11 @@ export const backupRun = declareCommand({
   name: "backup run",
   isConfirmationOnly: true,
   summary: "Back up to a directory or S3, once or on a schedule",
-  description: "Each backup is a snapshot file, in the format of raft snapshot save. The command " +
-    "reads it back, and writes a .verified file next to it if every byte is correct.\n\n" +
-    "With --every, a backup is taken whenever the destination has none for the current " +
-    "interval, so a restart neither skips nor repeats a backup. Failures are reported and " +
-    "retried. To let the nodes do this themselves, use raft start --backup.\n\n" +
-    "--keep sets the retention. For example, --keep 24h,7d,4w keeps all backups of the last 24 " +
-    "hours, one per day for 7 days, and one per week for 4 weeks. Periods without backups do " +
-    "not count. Retention deletes only files with this cluster's id, and never the last " +
-    "verified backup.\n\n" +
-    "--timeout limits only the time to find a node.",
+  description: "Writes a snapshot file, reads it back, and adds a .verified file if every byte " +
+    "is correct.\n\n" +
+    "With --every, a backup is taken whenever the destination has none for the current interval, " +
+    "so a restart neither skips nor repeats a backup. Failures are reported and retried. For " +
+    "--keep, periods without backups do not count. --timeout limits only the time to find a node.",
   examples: {
     "raft backup run /mnt/backups": "take one backup now",
     "raft backup run /mnt/backups --every 1h --keep 24h,7d,4w":
@@ -263,9 +258,9 @@ async function findLatestBackups(
 export const backupLs = declareCommand({
   name: "backup ls",
   summary: "List the backups and archived periods in a directory or S3",
-  description: "Lists the oldest backup first. No running cluster is needed. For each cluster " +
-    'name, the backup marked "latest" is the one that raft start --restore latest restores. An ' +
-    '"unverified" backup is still being written, or its writer was interrupted.',
+  description: "Lists the oldest backup first, and needs no running cluster. --restore latest " +
+    'uses the backup marked "latest". An "unverified" backup is still being written, or its ' +
+    "writer was interrupted.",
   examples: {
     "raft backup ls /mnt/backups": "list the backups of all clusters",
     "raft backup ls /mnt/backups --cluster shop -o json": "list the backups of one cluster as JSON",
@@ -371,10 +366,9 @@ export const backupRetire = declareCommand({
   name: "backup retire",
   isConfirmationOnly: true,
   summary: "Exclude the backups of one cluster id from --restore latest",
-  description: "Use this command if two clusters with the same name have written to one backup " +
-    "destination. --restore latest then ignores the backups of the retired cluster, and the " +
-    "alarms about them are cleared.\n\n" +
-    "The command deletes nothing and stops no node. To undo it, delete the .retired file.",
+  description: "Use this command if two clusters with the same name have written to one " +
+    "destination. It clears the alarms about the retired cluster's backups, deletes nothing and " +
+    "stops no node. To undo it, delete the .retired file.",
   examples: {
     "raft backup retire /mnt/backups 5f0c1d7e9a3b4c6d8e2f1a0b9c8d7e6f":
       "make --restore latest skip this cluster id; raft backup ls shows the ids",
@@ -404,9 +398,8 @@ export const backupClearAlarm = declareCommand({
   name: "backup clear-alarm",
   isConfirmationOnly: true,
   summary: "Clear the health finding about writes that a restore has lost",
-  description: "An automatic restore stops before a hole in the archive, and raft health then " +
-    "reports restore_incomplete. This command records at the destination that you accept the " +
-    "loss. The nodes read that record within seconds.",
+  description: "Records at the destination that you accept the loss that raft health reports as " +
+    "restore_incomplete. The nodes read that record within seconds.",
   examples: {
     "raft backup clear-alarm /mnt/backups 5f0c1d7e9a3b4c6d8e2f1a0b9c8d7e6f":
       "clear the finding; raft health prints this command with the id",

@@ -14,10 +14,9 @@ export const backupKeygen = declareCommand({
   name: "backup keygen",
   isConfirmationOnly: true,
   summary: "Create a key that encrypts backups",
-  description: "Writes a new key in the format of age-keygen. Only the owner can read the file. " +
-    "The command never overwrites a file.\n\nPass the file as --backup-key to raft start and to " +
-    "the raft backup commands. Nothing can be restored without the key, so store a copy " +
-    "outside the cluster and outside the backup destination.",
+  description: "Writes a key for --backup-key to a new file that only the owner can read. " +
+    "Nothing can be restored without the key, so store a copy outside the cluster and the backup " +
+    "destination.",
   examples: { "raft backup keygen backup.key": "create a key" },
   arguments: settings({ file: keyFile({ summary: "The key file to create" }) }),
   options: settings({}),

@@ -33,15 +33,14 @@ export const backupRestore = declareCommand({
   name: "backup restore",
   isConfirmationOnly: true,
   summary: "Create a new single-node cluster from a stored backup",
-  description: "Verifies the latest backup, or the one named by --file, and creates a data " +
-    "directory with its state. The new cluster keeps the name of the old one and gets a new " +
-    "cluster id. If the destination has backups of several names, choose one with --cluster. " +
-    "The command only reads the destination.\n\nIt also restores the archived changes, up to " +
-    "their end or to --at. The node applies them at its first start. With --file and no --at, " +
-    "it restores exactly that backup.\n\nStop all nodes of the old cluster first, and " +
-    "move their data directories away. Start the restored node before the others, which then " +
-    "join it with empty directories.\n\nThe data directory must be empty or not exist. If the " +
-    "command is interrupted, run it again.",
+  description: "Verifies a backup, and creates a data directory with its state and the archived " +
+    "changes. The directory must be empty or not exist. If the command is interrupted, run it " +
+    "again.\n\n" +
+    "The new cluster keeps the old name, and gets a new cluster id. If the destination has " +
+    "backups of several names, choose one with --cluster. The command only reads the " +
+    "destination.\n\n" +
+    "Stop all nodes of the old cluster first. Start the restored node before the others, which " +
+    "then join it with empty directories.",
   examples: {
     "raft backup restore /mnt/backups --data new/1 --id 1":
       "restore the latest backup and all archived changes",
@@ -163,11 +162,11 @@ export const backupVerify = declareCommand({
   name: "backup verify",
   isConfirmationOnly: true,
   summary: "Check every byte of the backups in a directory or S3",
-  description: "Reads each backup, and checks it against its own checksums, its name and its " +
-    ".verified file. Without --file, it also checks the archived changes after these " +
-    "backups. It prints the id of each backup's key, or plain. The command changes nothing and " +
-    "needs no running cluster.\n\nIt exits with code 9 if a file is damaged, unreadable or " +
-    "missing, or if its key is missing. It exits with code 3 if there is no backup.",
+  description: "Checks each backup against its checksums, its name and its .verified file, and " +
+    "prints the id of its key. Without --file, it also checks the archived changes. The command " +
+    "needs no running cluster.\n\n" +
+    "It exits with code 9 if a file is damaged, unreadable or missing, or if its key is missing. " +
+    "It exits with code 3 if there is no backup.",
   examples: {
     "raft backup verify /mnt/backups": "check all backups",
     "raft backup verify /mnt/backups --cluster shop --latest":

@@ -280,16 +280,13 @@ async function verifyAcknowledgedWrites(
 export const bench = declareCommand({
   name: "bench",
   summary: "Measure the throughput and latency of puts or gets",
-  description: "A put counts once it is durable on a majority of the voters. Gets are " +
-    "linearizable unless you set --consistency. The mixed workload is half puts and half " +
-    "gets.\n\n" +
-    "At the end, the command waits for operations in flight but does not count them. With " +
-    "--rate, it counts every operation that was scheduled to start in time. --timeout applies " +
-    "to each operation.\n\n" +
-    "The get workload writes its keys first, and afterwards deletes the keys that it created. " +
-    "The put workload leaves its keys in the cluster, and prints the command that deletes " +
-    "them. Ctrl-C stops the measurement and prints the results so far.\n\n" +
-    "If operations fail, the exit code is that of the first failure.",
+  description: "A put counts once it is durable on a majority of the voters. The mixed workload " +
+    "is half puts and half gets. Operations that are in flight at the end do not count, unless " +
+    "you set --rate. --timeout applies to each operation, and Ctrl-C prints the results so " +
+    "far.\n\n" +
+    "The get workload writes its keys first, and afterwards deletes those that it created. The " +
+    "put workload leaves its keys, and prints the command that deletes them. If operations fail, " +
+    "the exit code is that of the first failure.",
   examples: {
     "raft bench put --for 5s":
       "measure writes for 5 seconds, by default 64 at a time from 8 clients",

@@ -210,14 +210,12 @@ export const del = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Delete a key, or every key with a prefix",
-  description: "Deleting a key that does not exist is not an error, so the command is safe to " +
-    "repeat.\n\n" +
-    "An empty prefix matches every key. Unless you pass --yes, the command asks for " +
-    "confirmation on a terminal, and exits with code 10 in a script.\n\n" +
-    "With --prefix, the command prints how to restore the keys: see raft undelete. If the keys " +
-    "would fill more than half of the history (the cluster's record of recent changes), they are " +
-    "first saved to a file in ~/.local/state/raft that only you can read. Each save removes " +
-    `such files older than ${DELETED_FILE_DAYS} days. --timeout applies to each request.`,
+  description: "Deleting a key that does not exist is not an error. An empty prefix matches " +
+    "every key, so it needs a confirmation or --yes. Without either, the exit code is 10.\n\n" +
+    "With --prefix, the command prints how to restore the keys. If they would fill more than " +
+    "half of the history, they are first saved to a private file in ~/.local/state/raft. Each " +
+    `save removes such files older than ${DELETED_FILE_DAYS} days. --timeout applies to each ` +
+    "request.",
   examples: {
     "raft del greeting": "delete one key",
     "raft del --prefix tmp/ --dry-run": "count the keys under tmp/ without deleting them",

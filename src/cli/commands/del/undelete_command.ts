@@ -332,20 +332,14 @@ export const undelete = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Restore deleted keys",
-  description: "Without --deleted-at, --revision or --file, this command changes nothing. It " +
-    "lists the latest deletions, each with the command that undoes it. Deletions that removed " +
-    "only keys with a lease, such as released locks, are not listed.\n\n" +
-    "--deleted-at N restores only the keys that revision N deleted. --revision N restores " +
-    "every key that existed at revision N and was deleted at any later time, even on purpose. " +
-    "Both need the cluster's history of recent changes: see raft history. --file restores a " +
-    "large deletion from the file that raft del saved. KEY or --prefix limits the keys in each " +
-    "case.\n\n" +
-    "A key gets the last value that it had before its deletion, and a new revision. It keeps " +
-    "its lease and its expiry time. These keys are not restored: keys that were created again " +
-    "after the deletion, keys whose lease or TTL has expired, and entries in the queues of " +
-    "locks and elections.\n\n" +
-    "Keys are restored one by one, and the command is safe to repeat. --timeout applies to " +
-    "each request.",
+  description: "Without --deleted-at, --revision or --file, the command only lists the latest " +
+    "deletions, each with the command that undoes it. It omits deletions of only keys with a " +
+    "lease. --revision also restores keys that were later deleted on purpose.\n\n" +
+    "A key gets its last value, its lease, its expiry time and a new revision. These keys are " +
+    "not restored: keys that were created again, keys that have expired, and entries in the " +
+    "queues of locks and elections.\n\n" +
+    "Keys are restored one by one, and the command is safe to repeat. --timeout applies to each " +
+    "request.",
   examples: {
     "raft undelete --prefix users/": "list the deletions under users/",
     "raft undelete --deleted-at 1201": "restore the keys that were deleted at revision 1201",

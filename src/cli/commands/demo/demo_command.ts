@@ -207,18 +207,13 @@ async function runDemo(
 export const demo = declareCommand({
   name: "demo",
   summary: "Run a local three-node cluster and watch it survive a crash",
-  description: "Starts a cluster of real raft processes on the loopback interface and runs a " +
-    "short tour. The tour writes keys, reads through every node, kills the leader and verifies " +
-    "that no data was lost. It then restarts that node, transfers leadership, adds a node and " +
-    "removes it again. The demo prints a link to a web page that shows the cluster " +
-    "live.\n\nAfter the tour, the cluster keeps running until you press Ctrl-C. The prompt and " +
-    "--script accept all raft shell commands. They also accept kill, restart, pause, resume and " +
-    `isolate, each followed by node ids or the word "leader". Windows has no pause or resume. ` +
-    "Use heal to end a partition, " +
-    "story to repeat the tour, and link to print the link again. All data is deleted on exit " +
-    "unless you use --keep.\n\nWith --witness, the last node votes but has no copy of the data. " +
-    "It stores new writes only while a server is unavailable. Commands accept the word " +
-    `"witness" for this node.`,
+  description: "Starts real raft processes on the loopback interface, and runs a short tour with " +
+    "a failover and a membership change. It prints a link to a web page that shows the cluster " +
+    "live.\n\n" +
+    "The cluster then runs until Ctrl-C. The prompt and --script accept all raft shell commands. " +
+    "They also accept kill, restart, pause, resume and isolate, each followed by node ids, " +
+    '"leader" or "witness". Use heal to end a partition, story to repeat the tour, and link to ' +
+    "print the link again. All data is deleted on exit unless you use --keep.",
   examples: {
     "raft demo": `run the tour, then try "kill leader" at the prompt`,
     "raft demo --headless": "run the tour and exit, with code 0 if no step failed",

@@ -99,11 +99,9 @@ export const dev = declareCommand({
   name: "dev",
   summary: "Run your state machine, and reload it after each edit",
   description: "Runs one node on the loopback interface, with its web page. When FILE or one of " +
-    "its local imports changes, the node restarts with the new code and keeps its state. Edited " +
-    "handlers apply only to later commands, and new top-level fields get their initial values. " +
-    "If the new code does not load, the previous code keeps serving.\n\nEach handler that can " +
-    "change the state runs twice, and its command fails if the runs differ.\n\nOn a terminal, a " +
-    "prompt accepts the commands state, work, reload, reset and help.",
+    "its local imports changes, the node restarts with the new code and keeps its state. If the " +
+    "new code does not load, the previous code keeps serving.\n\n" +
+    "On a terminal, a prompt accepts the commands state, work, reload, reset and help.",
   examples: {
     "raft dev inventory.ts": "then use raft propose and raft query in another terminal",
     "raft dev inventory.ts --reset": "start with the initial state",

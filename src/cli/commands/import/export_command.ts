@@ -51,25 +51,19 @@ async function printPages(
 export const exportKeys = declareCommand({
   name: "export",
   summary: "Print all keys, or the typed state, as JSON",
-  description: "For the key-value store, prints one line per key, sorted by key, with the " +
-    "fields key, value, revision, createRevision and version. Keys that expire also have ttlMs " +
-    "(the remaining time) and, if they have one, lease. If an etcd client chose the lease id, " +
-    "lease is an object with id, etcdId and the full ttlMs. Data that is not UTF-8 is printed as " +
-    'base64, with keyEncoding or encoding set to "base64".\n\n' +
-    "For a typed state machine, prints one JSON object with the fields index, state and shared. " +
-    "The command needs memory for the whole state, but not the application's code. A Map is " +
-    '{"$map":[[KEY,VALUE]]}, a Set is {"$set":[VALUE]}, a Date is {"$date":TEXT} and a bigint is ' +
-    '{"$bigint":TEXT}. An object that is stored in several places, or is nested 64 levels deep, ' +
-    'is {"$ref":N}, where N is its position in shared.\n\n' +
-    "The export is consistent even during writes. It contains every write acknowledged before " +
-    "the command started, and is read from a snapshot that the leader takes. With --prefix, the " +
-    "command reads only those keys if it can, and needs only the permission to read them. With " +
-    "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
-    "With --from, the command reads a backup and needs no running cluster. It applies the " +
-    "archived changes of keys up to their end or to --at, which needs memory for all keys, and " +
-    "space in TMPDIR for a SQL database. With --file and no --at, it reads exactly that " +
-    "backup.\n\n" +
-    "--timeout limits the time to find a node and to read one page, not the whole export.",
+  description: "The export is consistent, and contains every write that was acknowledged before " +
+    "the command started. With --consistency stale, any node can supply it.\n\n" +
+    "Each key is one line, in key order, with the fields key, value, revision, createRevision " +
+    "and version. Keys that expire also have ttlMs (the remaining time) and any lease. If an " +
+    "etcd client chose the lease id, lease is an object with id, etcdId and the full ttlMs. Data " +
+    'that is not UTF-8 has keyEncoding or encoding set to "base64".\n\n' +
+    "Typed state is one object with the fields index, state and shared, and with values in the " +
+    "JSON form of raft query. An object that is stored in several places, or is nested 64 levels " +
+    'deep, is {"$ref":N}, where N is its position in shared. The command needs memory for the ' +
+    "whole state, but not the application's code.\n\n" +
+    "--from needs no running cluster. Applying an archive needs memory for all keys, and space " +
+    "in TMPDIR for a SQL database.\n\n" +
+    "--timeout limits the time to find a node and to read one page.",
   examples: {
     "raft export > all.jsonl": "export all keys",
     "raft export --prefix users/ --field key": "print only the keys",

@@ -349,31 +349,21 @@ export const importKeys = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Import a raft, Consul or etcd export, or a running etcd",
-  description: "Reads FILE or standard input, and writes each key that the cluster lacks. " +
-    "This cluster assigns new revisions. The input can be the output of raft export, consul kv " +
-    "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to strings.\n\n" +
-    "A key that exists with another value is skipped and listed, and the exit code is then 4. " +
-    "A key with an equal value keeps its lifetime. --overwrite replaces both kinds.\n\n" +
-    "In a raft export, a key's ttlMs counts from the time of the import. A lease whose id was " +
-    "chosen by an etcd client is recreated, so that the client can keep it alive. Keys of " +
-    "other leases get the remaining lease time as their TTL. An etcd export contains no " +
-    "expiry times, so its keys with a lease are skipped, with exit code 4. That is also the " +
-    'exit code if it has "more": true. Consul sessions and flags are not imported. An etcd ' +
-    "export in which no key has a value is rejected, because it probably comes from " +
-    "--keys-only; add --yes to import the empty values.\n\n" +
-    "An invalid line or key stops the import with exit code 2. Earlier keys are imported, and " +
-    "later keys are not. An import is safe to repeat.\n\n" +
-    "--from-etcd copies the keys of a running etcd, version 3.4 or later, at a single " +
-    "revision. Leases keep their ids and remaining time, so clients can keep them alive after " +
-    "switching to this cluster: see raft start --etcd.\n\n" +
-    "If etcd keys are imported into an empty store, from a server or a file, this cluster " +
-    "continues at etcd's revision plus 10^9. Running etcd clients then see their old revisions " +
-    "as compacted, and read their data again. If this cluster's revision is already far above " +
-    "etcd's, it stays unchanged.\n\nIf the store already has keys, the revision is raised only " +
-    "with --above, which discards the key history. A raise of 5*10^11 or more needs both " +
-    "--above and --yes, because restoring an earlier backup would then make revisions go " +
-    "backwards.\n\n" +
-    "--timeout applies to each put.",
+  description: "The input is the output of raft export, consul kv export or etcdctl get --prefix " +
+    "'' -w json, or one JSON object that maps keys to strings. This cluster assigns new " +
+    "revisions. An import is safe to repeat, and --timeout applies to each put.\n\n" +
+    "Without --overwrite, existing keys keep their values and lifetimes, and the exit code is 4 " +
+    'if one has another value. It is also 4 if an etcd export has "more": true, or has keys with ' +
+    "a lease. Those keys are skipped, because the export has no expiry times. An invalid line " +
+    "stops the import with exit code 2, after the earlier keys were written. An etcd export " +
+    "without values needs --yes, because it probably comes from --keys-only.\n\n" +
+    "In the output of raft export, ttlMs counts from the time of the import. A lease whose id " +
+    "was chosen by an etcd client is recreated. Keys of other leases get the remaining time as " +
+    "their TTL. Consul sessions and flags are not imported.\n\n" +
+    "After an import of etcd keys, an empty store continues at etcd's revision plus 10^9, unless " +
+    "it is already far above. Running etcd clients then read their data again. A raise of " +
+    "5*10^11 or more needs --above and --yes, because restoring an earlier backup would then " +
+    "make revisions go backwards.",
   examples: {
     "raft import all.jsonl": "import a file",
     "consul kv export | raft import": "import all keys from Consul",

@@ -120,16 +120,11 @@ export const incidentSave = declareCommand({
   name: "incident save",
   isConfirmationOnly: true,
   summary: "Save the nodes' flight recorder data, without keys or values",
-  description: "Each node has a flight recorder (the black_box file in its data directory). It " +
-    "keeps the last few minutes of activity, and keeps periods with faults for longer. This " +
-    "command collects the recordings of all members into one file. It works without a leader. " +
-    "For an unreachable node, --data reads the recording from disk; this needs no running node " +
-    "and changes nothing.\n\nThe file contains node ids, terms, log indexes, times, and the " +
-    "number and size of writes. It contains no keys, values, paths or names. It contains " +
-    "addresses only with --names. The format is gzip-compressed JSON lines.\n\nThe exit code is " +
-    "0 even if some nodes are missing. An existing file is replaced only with --overwrite. If " +
-    "FILE is -, the data goes to standard output. If FILE is a directory, the command creates a " +
-    "file with a timestamped name in it.",
+  description: "Collects the recordings of all members into one file of gzip-compressed JSON " +
+    "lines. The command works without a leader, and exits with code 0 even if some nodes are " +
+    "missing. Use --data for a node that is down.\n\n" +
+    "The file contains no keys, values, paths or names. If FILE is a directory, the command " +
+    "creates a file with a timestamped name in it.",
   examples: {
     "raft incident save night.incident": "save the recordings of all reachable nodes",
     "raft incident save night.incident --data raft-data/2":

@@ -109,11 +109,9 @@ export const incidentShow = declareCommand({
   name: "incident show",
   summary: "Explain a saved incident and replay it in a browser",
   description: "Prints the impact on writes, its cause and a timeline. Then serves a page on " +
-    "127.0.0.1 that replays the incident, until Ctrl-C. The command needs no cluster, and " +
-    "reports only what was recorded.\n\n--html writes the page to a single file and exits. That " +
-    "file needs no server or network. An existing file is replaced only with --overwrite. With " +
-    "--json, the command prints the summary and all events, and exits unless --port is given. " +
-    "If FILE is -, it reads standard input.",
+    "127.0.0.1 that replays the incident, until Ctrl-C. With --json, the command prints the " +
+    "summary and all events, and exits unless --port is given. If FILE is -, it reads standard " +
+    "input.",
   examples: {
     "raft incident show night.incident":
       "print the report, and the address of a page that replays it",

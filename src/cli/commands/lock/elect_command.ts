@@ -24,14 +24,9 @@ export const elect = declareCommand({
   returnsProgramCode: true,
   canRunInShell: false,
   summary: "Run a command on one elected machine, and publish which one",
-  description:
-    "An election is a lock whose holder, the election leader, publishes a value that other " +
-    "clients can read. The command waits until this candidate is elected, then runs CMD. See " +
-    "raft help lock for how CMD is stopped. CMD gets a fencing token in RAFT_ELECT_TOKEN, " +
-    "which is greater than the token of every earlier election leader.\n\n" +
-    "The command fails if the cluster's Raft leader does not respond within --timeout, or " +
-    "within --wait if that is set.\n\n" +
-    "Without CMD, it prints the token and stays elected until Ctrl-C.",
+  description: "Works like raft lock, but the holder also publishes a value that other clients " +
+    "can read. CMD gets its fencing token in RAFT_ELECT_TOKEN. Without CMD, the command prints " +
+    "the token and stays elected until Ctrl-C.",
   examples: {
     "raft elect primary --value 10.0.0.1:80 -- ./serve":
       "run ./serve only while this machine is elected, and publish its address",

@@ -42,29 +42,18 @@ export const lock = declareCommand({
   returnsProgramCode: true,
   canRunInShell: false,
   summary: "Run a command that only one machine may run at a time",
-  description: "Waits for the lock in first-come order, runs CMD, and exits with CMD's exit " +
-    "code. CMD gets a fencing token in RAFT_LOCK_TOKEN, which is greater than the token of " +
-    "every earlier holder. RAFT_LOCK_KEY names a key that exists while the lock is held. To " +
-    "write only while you hold the lock, make a raft txn conditional on that key's creation " +
-    "revision being equal to the token.\n\n" +
-    "With --limit N, the lock is a semaphore: up to N clients hold it at a time, each with its " +
-    "own token. If clients use different limits, the smallest limit among the holders applies. " +
-    "A client without --limit has the limit 1.\n\n" +
-    "A lock does not prevent repeated runs: after CMD finishes, the next machine runs it " +
-    "again. To run a job once across many machines, use raft once.\n\n" +
-    "The command fails if no leader responds within --timeout (5 seconds by default), or " +
-    "within --wait if that is set. Once it is in the queue, it keeps its position during a " +
-    "cluster outage of any length.\n\n" +
-    "The lock is renewed while CMD runs. If renewals fail for two thirds of --ttl, CMD gets " +
-    "SIGTERM, and is killed before another client can acquire the lock. CMD is also stopped if " +
-    "this process is killed. raft cannot stop a process of another user, so run sudo raft lock " +
-    "NAME -- CMD instead of raft lock NAME -- sudo CMD.\n\n" +
+  description: "Waits for the lock in first-come order, and runs CMD. CMD gets a fencing token " +
+    "in RAFT_LOCK_TOKEN, and the lock's key in RAFT_LOCK_KEY. Without CMD, the command prints " +
+    "the token and holds the lock until Ctrl-C, or until a piped standard input ends.\n\n" +
+    "The command fails if no leader responds within --timeout, or within --wait if that is set. " +
+    "Once it is in the queue, it keeps its position during any outage.\n\n" +
+    "If renewals fail for two thirds of --ttl, CMD gets SIGTERM, and is killed before another " +
+    "client can acquire the lock. CMD is also stopped if this process is killed. raft cannot " +
+    "stop a process of another user, so put sudo before raft, and not before CMD.\n\n" +
     "Under nohup, CMD ignores a hangup, unless raft runs on Node. CMD inherits the descriptors " +
     "that its arguments name, as <(…) does. With the binary for Linux, it inherits all.\n\n" +
-    "The exit code is 123 if the lock was lost, 124 if it was not acquired, and 125 for any " +
-    "other failure of raft. With --try -q, nothing is printed if the lock is already held.\n\n" +
-    "Without CMD, the command prints the token and holds the lock until Ctrl-C, or until " +
-    "standard input ends if that is a pipe.",
+    "The exit code is that of CMD. It is 123 if the lock was lost, 124 if it was not acquired, " +
+    "and 125 for any other failure of raft.",
   examples: {
     "raft lock sync --try -q -- ./sync.sh":
       "run ./sync.sh, or skip it (--try) silently (-q) if the lock is held",
@@ -250,12 +239,9 @@ export const lockBreak = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Force the holder of a lock to release it",
-  description:
-    "The command that the holder runs under raft lock is killed, and the next waiting client " +
-    "acquires the lock. A holder that does not respond within 5 seconds still loses the " +
-    "lock, but its command may keep running for a while. If the holder has crashed, you do " +
-    "not need this command: the lock expires automatically. If a semaphore has several holders, " +
-    "choose one with --token.",
+  description: "The holder's command is killed, and the next waiting client acquires the lock. A " +
+    "holder that does not respond within 5 seconds still loses the lock, but its command may " +
+    "keep running. If a semaphore has several holders, choose one with --token.",
   examples: {
     "raft lock break backup --confirm backup":
       "force the release of the lock backup; --confirm repeats its name",

@@ -187,24 +187,20 @@ export const once = declareCommand({
   returnsProgramCode: true,
   canRunInShell: false,
   summary: "Run a scheduled job on only one of several machines",
-  description: "The first machine runs CMD and exits with its exit code. That start opens a " +
-    "period of length --within. A machine that calls raft once during the period does not run " +
-    "CMD: it waits for the run to finish, and exits with code 0. A call after the period starts " +
-    "a new run, once the previous run has finished. Set --within longer than the spread of start " +
-    "times between machines, and well below the interval between scheduled runs. It is measured " +
-    "on the cluster's clock, which stops while there is no leader. If the period has passed only " +
-    "on the hosts' clocks, the job is not run, and the exit code is 124.\n\n" +
+  description: "The first machine runs CMD and exits with its exit code. A machine that calls " +
+    "raft once less than --within after that start waits for the run to finish, and exits with " +
+    "code 0. A later call starts a new run, after the previous one has finished. Set --within " +
+    "longer than the spread of start times between machines, and well below the interval between " +
+    "runs. If --within has passed only on the hosts' clocks, as after an outage, the job does " +
+    "not run, and the exit code is 124.\n\n" +
     "A run is interrupted if its machine fails, this command is stopped, or CMD is ended by " +
-    "SIGHUP, SIGINT, SIGTERM or SIGKILL. The next waiting machine then restarts the job. After " +
-    "two restarts, the remaining machines exit with code 123. An interrupted run may already " +
-    "have done its work; RAFT_ONCE_ATTEMPT is greater than 1 in a repeated run. A job that " +
-    "fails is repeated only with --retries. To run a job again before --within has passed, use " +
-    "raft once reset NAME. If a run is skipped because the last one failed, a message is " +
+    "SIGHUP, SIGINT, SIGTERM or SIGKILL. The next waiting machine then restarts the job. " +
+    "RAFT_ONCE_ATTEMPT is greater than 1 in a repeated run. After two restarts, the remaining " +
+    "machines exit with code 123. If a run is skipped because the last one failed, a message is " +
     "printed even with --quiet.\n\n" +
-    "CMD holds the lock NAME. See raft help lock for its environment variables, how it is " +
-    "stopped, and how long the command waits for a leader. raft once ls and raft once show " +
-    "print the last runs. A job may itself be named ls, show or reset, because a command line " +
-    "that contains -- always runs a job. Access rules must allow all keys that begin with NAME.",
+    "CMD holds the lock NAME, as with raft lock. A job may be named ls, show or reset, because a " +
+    "command line with -- always runs a job. Access rules must allow all keys that begin with " +
+    "NAME.",
   examples: {
     "raft once backup --within 1h -q -- ./backup.sh":
       "run on one machine; calls in the next hour skip the job, without a message (-q)",

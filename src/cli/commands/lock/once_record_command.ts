@@ -140,10 +140,8 @@ export const onceReset = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Let a job run again before --within has passed",
-  description:
-    "Deletes the record of the last run, so that the next raft once NAME runs the job. " +
-    "It does not run the job itself. Exits with code 4 while the job is running. A job without a " +
-    "record is not an error.",
+  description: "Deletes the record of the last run, so that the next raft once runs the job. " +
+    "Exits with code 4 while the job is running. A job without a record is not an error.",
   examples: { "raft once reset backup": "allow a new run after you have fixed a failure" },
   arguments: jobArgs,
   async run(context, { arguments: { name } }) {

@@ -80,11 +80,9 @@ export const logInfo = declareCommand({
 export const logLs = declareCommand({
   name: "log ls",
   summary: "List the entries of a log, offline",
-  description: "Prints one line per entry: index, term, kind, payload size and log time. With -o " +
-    "json, each line is a JSON document. The log can be of any size, and its node can be " +
-    "running.\n\n" +
-    "If the log is damaged, the command reports the damage on stderr, lists the valid entries " +
-    "after it, and exits with code 9. Entries at the end of the log may be uncommitted.",
+  description: "Prints one line per entry: index, term, kind, payload size and log time. Entries " +
+    "at the end may be uncommitted. If the log is damaged, the command also lists the valid " +
+    "entries after the damage, and exits with code 9.",
   examples: {
     "raft log ls /var/lib/raft --from 100 --to 120": "list entries 100 to 120",
     "raft log ls /var/lib/raft --decode": "also show the command in each entry",
@@ -147,11 +145,10 @@ export const logVerify = declareCommand({
   name: "log verify",
   isConfirmationOnly: true,
   summary: "Check everything in a data directory, offline",
-  description: "Checks every log segment and record, every snapshot, the term and vote, the " +
-    "node identity and the SQL database. Lists each problem with its file, offset and index, and " +
-    "exits with code 9 if there are any. The command changes nothing.\n\n" +
-    "The node can be running: a write in progress is not reported as damage. A torn tail is " +
-    "not damage either. It is an incomplete write, left by a crash, that was never acknowledged.",
+  description: "Checks the log, the snapshots, the term and vote, the node identity and the SQL " +
+    "database, and changes nothing. Exits with code 9 if it finds damage. A write in progress is " +
+    "not damage, and neither is a torn tail (an unacknowledged write that a crash has " +
+    "interrupted).",
   examples: {
     "raft log verify /var/lib/raft": "check the directory for damage",
     "raft log verify /var/lib/raft -o json": "print the problems as JSON",
@@ -258,10 +255,9 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
 export const logDump = declareCommand({
   name: "log dump",
   summary: "Print everything in a data directory as JSON Lines, offline",
-  description: "Prints one JSON document per line. Its type is identity, hardState, snapshot " +
-    "(the header only), segment, entry or problem. Entry payloads are base64; --decode prints " +
-    "the decoded command or configuration instead. The log can be of any size, and its node " +
-    "can be running. Exits with code 9 if there is damage.",
+  description: "The type of each line is identity, hardState, snapshot (the header only), " +
+    "segment, entry or problem. Without --decode, entry payloads are base64. Exits with code 9 " +
+    "if there is damage.",
   examples: {
     "raft log dump /var/lib/raft > log.jsonl": "dump everything, with raw payloads",
     "raft log dump /var/lib/raft --decode": "decode commands into fields",
@@ -410,15 +406,13 @@ export const logRepair = declareCommand({
   name: "log repair",
   isConfirmationOnly: true,
   summary: "Truncate a torn or damaged tail of the log, offline",
-  description: "The node must be stopped. The command removes only the tail: invalid data at the " +
-    "very end of the log, with no valid entry after it. Without --yes, it only reports what " +
-    "would be lost, and exits with code 10. The removed bytes are saved in the subdirectory cut/ " +
-    "of the data directory.\n\n" +
-    "A torn tail is an incomplete write that was never acknowledged. A node removes it " +
-    "automatically when it starts.\n\n" +
+  description: "Removes invalid data at the very end of the log, and saves it in the " +
+    "subdirectory cut/. Without --yes, the command only reports what would be lost, and exits " +
+    "with code 10. A node removes a torn tail (an incomplete, unacknowledged write) by itself " +
+    "when it starts.\n\n" +
     "Warning: a damaged tail may have been acknowledged, so truncating it can lose committed " +
-    "writes. To truncate a damaged tail, also pass the first lost index to --confirm. Do it only " +
-    "if no other copy exists. While the cluster has a quorum, use raft recover rejoin instead.",
+    "writes, and needs --confirm. Do it only if no other copy exists. While the cluster has a " +
+    "quorum, use raft recover rejoin instead.",
   examples: {
     "raft log repair /var/lib/raft --truncate-tail":
       "show what truncating would lose, and change nothing",

@@ -36,18 +36,16 @@ async function withoutConsole<Result>(work: () => Promise<Result>): Promise<Resu
 export const rehearseCommand = declareCommand({
   name: "rehearse",
   summary: "Test new state machine code against a cluster's real commands",
-  description: "Reads the snapshot and commands of a running cluster or a data directory, and " +
-    "replays them locally through both the old and the new code. At the cluster's active " +
-    "version, the new code must return the same results and reach the same state. If the new " +
-    "code has a later version, it is also tested after an upgrade to that version; in that test, " +
-    "changed results are counted but are not failures.\n\nThe new code must not throw, depend " +
-    "on the clock or on random numbers, lose state in a snapshot, or take a heartbeat interval " +
-    "or longer for one entry. The old and new code must be able to read each other's " +
-    "snapshots.\n\nExits with code 4 if a check fails. The command changes nothing, unless " +
-    "your state machine has side effects. Console output of the state machine is " +
-    "suppressed.\n\nA node retains its latest snapshot and the entries after it; raft start " +
-    "--rehearsal-bytes retains more. A backup contains no commands. Reading from a cluster " +
-    "requires the same permission as saving a backup.",
+  description: "Replays a snapshot and the commands after it locally, through the old and the " +
+    "new code. At the active version, both must return the same results and reach the same " +
+    "state. A later version of the new code is tested too, but its changed results are only " +
+    "counted.\n\n" +
+    "The new code must not throw, depend on the clock or on random numbers, lose state in a " +
+    "snapshot, or take a heartbeat interval or longer for one entry. The old and new code must " +
+    "be able to read each other's snapshots. Exits with code 4 if a check fails.\n\n" +
+    "The command changes nothing, unless your state machine has side effects, and suppresses " +
+    "that code's console output. Reading from a cluster requires the permission to save a " +
+    "backup. To replay more commands, use raft start --rehearsal-bytes.",
   examples: {
     "raft rehearse next.ts --old released.ts":
       "compare next.ts with released.ts on the running cluster's commands",

@@ -101,16 +101,12 @@ export const snapshotSave = declareCommand({
   name: "snapshot save",
   isConfirmationOnly: true,
   summary: "Save a backup of the cluster to a file",
-  description: "The leader takes a snapshot and sends it while it keeps serving requests. The " +
-    "file contains the state at one index, with every write acknowledged before the command " +
-    "started: keys, revisions, leases, sessions and the deduplication cache. With " +
-    "--consistency stale, any node can send the writes that it knows to be committed. A node " +
-    "that restarted without a quorum refuses, and the error explains how to save its data.\n\n" +
-    "Every byte is verified during the transfer. The file appears only when it is complete. An " +
-    "existing file is replaced only with --overwrite. If FILE is -, the snapshot goes to " +
-    "standard output. If FILE is a directory, the command creates a file with a timestamped " +
-    "name in it.\n\n" +
-    "--timeout limits only the time to find a node, not the time to write and send the snapshot.",
+  description: "The file contains every write that was acknowledged before the command started, " +
+    "including leases, sessions and the deduplication cache. With --consistency stale, any node " +
+    "can send the writes that it knows to be committed.\n\n" +
+    "Every byte is verified, and the file appears only when it is complete. If FILE is a " +
+    "directory, the command creates a file with a timestamped name in it. --timeout limits only " +
+    "the time to find a node.",
   examples: {
     "raft snapshot save backup.snapshot": "save a snapshot from the leader",
     "raft snapshot save /var/backups/ -q":
@@ -152,18 +148,12 @@ export const snapshotRestore = declareCommand({
   name: "snapshot restore",
   isConfirmationOnly: true,
   summary: "Create a new single-node cluster from a snapshot file",
-  description: "Verifies every byte of FILE, then creates a data directory with its state. The " +
-    "node is the first member of a new cluster with a new cluster id. Keys, revisions, leases, " +
-    "sessions and the deduplication cache come from the snapshot. Nodes of the old and the new " +
-    "cluster cannot join each other's cluster.\n\n" +
-    "The restore raises the revision by 10^12 (1524 becomes 1000000001524), so that revisions " +
-    "that the old cluster assigned after the snapshot are never reused. If you have restored " +
-    "another cluster from this snapshot before, pass one of its last revisions with --above.\n\n" +
-    "Start the node with a --listen or --advertise address that other nodes can reach. Then " +
-    "add them with raft start --join. DIR must be empty or not exist. If the restore is " +
-    "interrupted, run the same command again: until then, no node starts in that directory.\n\n" +
-    "Without --cluster the new cluster has the default name. raft backup restore keeps the old " +
-    "name.",
+  description: "Verifies FILE, and creates a data directory with its state. DIR must be empty or " +
+    "not exist. If the restore is interrupted, run the same command again.\n\n" +
+    "The new cluster has a new cluster id, and the default name unless you pass --cluster. Start " +
+    "its node with an address that other nodes can reach, and then let them --join.\n\n" +
+    "The restore raises the revision by 10^12. If you have restored another cluster from this " +
+    "snapshot before, pass one of its last revisions with --above.",
   examples: {
     "raft snapshot restore backup.snapshot --data new/1 --id 1": "create the data directory",
     "raft start --id 1 --data new/1 --listen 10.0.0.1:7238": "start the restored node",
@@ -245,10 +235,9 @@ const snapshotArgument = settings({
 export const snapshotInspect = declareCommand({
   name: "snapshot inspect",
   summary: "Show a summary of a snapshot file, offline",
-  description: "Shows the index and term of the last included entry, the cluster, its members at " +
-    "that time, and the amount of data. The command checks only the header, trailer and " +
-    "counts, and exits with code 9 if they are damaged. Use raft snapshot verify to check " +
-    "every byte. FILE can be a backup, or a file in snapshots/ in a data directory.",
+  description: "Shows the last index and term, the cluster, its members and the amount of data. " +
+    "The command checks only the header, trailer and counts, and exits with code 9 if they are " +
+    "damaged. FILE can be a backup, or a file in snapshots/ in a data directory.",
   examples: {
     "raft snapshot inspect backup.snapshot": "print a summary",
     "raft snapshot inspect backup.snapshot --field index": "print one field, for scripts",

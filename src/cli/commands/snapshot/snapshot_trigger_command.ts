@@ -31,9 +31,8 @@ export const snapshotTrigger = declareCommand({
   name: "snapshot trigger",
   isConfirmationOnly: true,
   summary: "Make a node take a snapshot now",
-  description: "Each node automatically takes snapshots of its own state, and deletes the log " +
-    "entries that they cover. This command triggers a snapshot now, on the leader or on member " +
-    "ID, and waits until it is on that node's disk.",
+  description: "The leader, or member ID, takes a snapshot and compacts its log. The command " +
+    "waits until the snapshot is on that node's disk.",
   examples: {
     "raft snapshot trigger": "take a snapshot on the leader",
     "raft snapshot trigger 2 --timeout 1m": "on node 2, with more time for a large state",

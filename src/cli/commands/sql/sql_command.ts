@@ -27,34 +27,19 @@ export const sql = declareCommand({
   isWrite: true,
   reportsInterrupt: true,
   summary: "Run SQL on a cluster that was started with --store sql",
-  description: "Runs the statements in the argument, in a file or on standard input. Without " +
-    "any of these, it opens a prompt. All statements share one SQLite connection. These " +
-    `commands also work: ${DOT_COMMANDS}.\n\n` +
-    "Pass values with --param, so that they never become a part of the SQL. Each statement can " +
-    "use them as :NAME, @NAME or $NAME. The name of a ? is its position, starting at 1.\n\n" +
-    "A script that writes is one transaction: it happens wholly or not at all. It starts at the " +
-    "end of the input, which can have up to 64 MiB. Its own transactions become savepoints, and " +
-    "VACUUM runs after the commit.\n\n" +
-    "A script stops at its first error. Input that ends inside a transaction is an error. The " +
-    "exit code is 2 for invalid SQL, 4 for a violated constraint, and 5 or 6 if it is safe to " +
+  description: "Runs the statements in the argument, in a file or on standard input. Without any " +
+    "of these, it opens a prompt. All statements share one SQLite connection. These commands " +
+    `also work: ${DOT_COMMANDS}.\n\n` +
+    "A statement can use a parameter as :NAME, @NAME or $NAME. The name of a ? is its position, " +
+    "starting at 1.\n\n" +
+    "A script that writes is one transaction, and stops at its first error. The exit code is 2 " +
+    "for invalid SQL, 4 for a violated constraint, 130 after Ctrl-C, and 5 or 6 if it is safe to " +
     "run the command again. It is 7 if the outcome is unknown, or if the connection was lost " +
     "after --autocommit had committed a part of the script.\n\n" +
-    "Ctrl-C stops the running statement, and reports whether it was committed. An interrupted " +
-    "script exits with code 130, or with 7 if the outcome is unknown.\n\n" +
     "Piped text output has one line per row, with | between the values and no header. -o json " +
-    "prints one line per statement, with the fields columns, rows and changes. Each row is an " +
-    "array. Integers beyond 2^53 - 1 are strings, and a blob is an object with a base64 value.\n\n" +
-    "--csv prints a header line. NULL is an empty field, and empty text is quoted. Text that a " +
-    "spreadsheet would run as a formula gets a leading apostrophe, unless you add --exact.\n\n" +
-    "If the result of a query outside a transaction is too large for one response, the query " +
-    "runs on a temporary export in TMPDIR. This needs the same rights as raft sql export.\n\n" +
-    "With --consistency lease, a leader that runs with --lease-reads answers queries without " +
-    "contacting a quorum.\n\n" +
-    "With --consistency stale, reads need no quorum and may miss recent commits. The first " +
-    "write or transaction goes to the leader, and so do all statements after it.\n\n" +
-    "--watch prints the result of one SELECT, and then each different result, until Ctrl-C or " +
-    "--timeout. It may skip results, but never prints an older one, even if nodes fail. In text " +
-    "and CSV, an empty line follows each result.\n\n" +
+    "prints one line per statement, with the fields columns, rows and changes. Integers beyond " +
+    "2^53 - 1 are strings, and a blob is an object with a base64 value. With --watch, an empty " +
+    "line follows each result in text and CSV.\n\n" +
     "The default timeout limits only the time to find the leader. If you set --timeout, it " +
     "limits the whole script, or each statement at the prompt.",
   examples: {

@@ -35,11 +35,9 @@ export const sqlExport = declareCommand({
   isConfirmationOnly: true,
   summary: "Save the SQL database as a plain SQLite file",
   description: "The file contains every transaction that was acknowledged before the command " +
-    "started. It appears only when it is complete. With --consistency stale, the node in " +
-    "--endpoints sends its own copy, as for raft snapshot save. With --from, the command reads " +
-    "a backup and needs no running cluster. It replays the archived changes up to their end " +
-    "or to --at, on a temporary copy of the database in TMPDIR. With --file and no --at, it " +
-    "reads exactly that backup.\n\n--timeout limits only the time to find a node.",
+    "started, and appears only when it is complete. With --consistency stale, the node in " +
+    "--endpoints sends its own copy. --from needs no running cluster. --timeout limits only the " +
+    "time to find a node.",
   examples: {
     "raft sql export app.db": "export from the leader",
     "raft sql export app.db --from /mnt/backups": "export the latest backup and its archive",

@@ -98,18 +98,15 @@ export const sqlImport = declareCommand({
   isConfirmationOnly: true,
   isWrite: true,
   summary: "Load a CSV file, a SQLite file or a SQL dump into the cluster",
-  description: "With --table, FILE is CSV with a header. The command checks the whole file, " +
-    "creates the table if needed, and adds the rows in one transaction. An unquoted empty field " +
-    "is NULL. For an existing table, an empty name in --columns skips that column.\n\n" +
-    "Without --table, the file replaces the cluster's database atomically. If that database has " +
-    "tables, the command needs --force.\n\n" +
-    "A SQL script runs in a new file in TMPDIR, and cannot open other files. If it fails, ends " +
-    "inside a transaction or creates no table, nothing is loaded.\n\n" +
-    "Stop the programs that write to FILE first. The command copies FILE and its -wal or " +
-    "-journal file to TMPDIR, checks the integrity of the copy, and converts it to pages of " +
-    "4096 bytes. Rowids are kept. FILE itself is never modified.\n\n" +
-    "The upload continues after a change of leader, or an outage of up to two minutes. " +
-    "--timeout limits only the time to find the leader.",
+  description: "With --table, FILE is CSV with a header. The command creates the table if " +
+    "needed, and adds the rows in one transaction.\n\n" +
+    "Without --table, the file replaces the cluster's database atomically. Stop the programs " +
+    "that write to FILE first. A SQLite file is copied to TMPDIR, checked, and converted to " +
+    "pages of 4096 bytes. Rowids are kept, and FILE is never modified. A SQL script runs in a " +
+    "new file in TMPDIR, and cannot open other files. If it fails, ends inside a transaction or " +
+    "creates no table, nothing is loaded.\n\n" +
+    "The upload continues after a change of leader, or an outage of up to two minutes. --timeout " +
+    "limits only the time to find the leader.",
   examples: {
     "raft sql import users.csv --table users": "add rows to one table",
     "raft sql import app.db": "load a file into a new cluster",

@@ -30,10 +30,9 @@ export const sqlMigrate = declareCommand({
   isWrite: true,
   isConfirmationOnly: true,
   summary: "Apply each SQL migration of a folder once",
-  description: "The folder has NUMBER_name.sql or NUMBER_name/migration.sql, as drizzle-kit and " +
-    "Prisma write them. They run in the order of their numbers. Each file is one transaction, " +
-    `which also adds a row to ${HISTORY_TABLE}. It is always safe to run the command again, or ` +
-    "on several machines at once.\n\n" +
+  description: "Runs each NUMBER_name.sql or NUMBER_name/migration.sql in the order of the " +
+    `numbers. Each file is one transaction, which also adds a row to ${HISTORY_TABLE}. The ` +
+    "command is safe to repeat.\n\n" +
     "It exits with code 10 if an applied file has changed, if a new file does not follow all " +
     "applied ones, or if the database has tables but no record.",
   examples: {

@@ -171,38 +171,15 @@ function checkOneCredential({ globals }: CommandContext): void {
 export const start = declareCommand({
   name: "start",
   summary: "Run a node",
-  description:
-    "On the first start, choose how the cluster forms. --bootstrap creates a single-node " +
-    "cluster. --peers creates a cluster of all the listed nodes; use the same list on each. " +
-    "--join adds the node to an existing cluster: it copies the log as a learner, and becomes " +
-    "a voter once it has caught up, unless you pass --learner. Later starts need none of " +
-    "these flags, because the data directory records the cluster and the node's address. If " +
-    "the flags list nodes of another cluster, the log, raft status and raft doctor report it. " +
-    "The node keeps running in its own cluster, unless that is a single-node cluster that has " +
-    "never stored a key: then it exits with code 8.\n\n" +
-    "With --find (discovery), you run the same command on every machine. --expect N empty " +
-    "nodes bootstrap the cluster after every discovered address responds. Other nodes join, " +
-    "and the cluster assigns their ids. With --voters, a spare (a standby node without a " +
-    "vote) automatically replaces a failed voter. If the failed node returns, it moves its old " +
-    "files to a replaced-… subdirectory and becomes a spare.\n\nWith --backup, the leader " +
-    "writes scheduled backups like raft backup run, and every server raises an alarm if a " +
-    "backup is late. If the destination already has backups with this cluster name, a new " +
-    "cluster requires --restore latest or --new. With --restore latest, an empty node first " +
-    "looks for a surviving cluster, at the addresses in its flags and those recorded with " +
-    "the backups. If a node there has data, the empty node restores nothing. It joins that " +
-    "cluster if its flags lead to it, or if its address is that of a member. Otherwise it " +
-    "does not start: use --restore-from for a restore drill. If no node has data, one " +
-    "node restores the backup, and the others join it. An unreachable address delays the " +
-    "restore by --restore-after. --restore and --new apply only to the first start, so they " +
-    "may stay in a unit file.\n\nWith --witness, the node joins as a tie-breaking voter for " +
-    "two or four servers, so that any one member can fail. A witness has no state machine " +
-    "and serves no clients. It stores entries only while a server is unreachable, so a small " +
-    "machine is enough. Later starts do not need --witness, but --witness-store must be " +
-    "repeated.\n\nOne port serves both other nodes and clients. SIGTERM or Ctrl-C stops the " +
-    "node cleanly within 5 seconds; a leader transfers leadership first. A second signal " +
-    "stops the node immediately. A node id is permanently tied to its data directory.\n\n" +
-    "On a network address, a node needs the cluster's secret. Create it once with raft secret " +
-    "new. The examples with such addresses expect it in RAFT_SECRET.",
+  description: "On the first start, choose how the cluster forms with --bootstrap, --peers or " +
+    "--join. Later starts need none of these flags, because the data directory records the " +
+    "cluster and the node's address. With --find, you instead run the same command on every " +
+    "machine. A node id is permanently tied to its data directory.\n\n" +
+    "If the flags list nodes of another cluster, the node reports that and stays in its own " +
+    "cluster. A single-node cluster that has never stored a key exits with code 8 instead.\n\n" +
+    "On a network address, a node needs the cluster's secret from raft secret new. The examples " +
+    "expect it in RAFT_SECRET.\n\n" +
+    "SIGTERM or Ctrl-C stops the node cleanly. A second signal stops it immediately.",
   examples: {
     "raft start --id 1 --bootstrap": "a single-node cluster",
     "raft start --id 1 --peers 1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238":

@@ -138,10 +138,8 @@ export const tlsIssue = declareCommand({
   isConfirmationOnly: true,
   summary: "Issue a certificate for a node",
   description: "Writes a directory for raft start --tls-dir, with ca.crt, node.crt and node.key. " +
-    "The certificate is valid only for node ID, at the hosts in --san: the names and addresses " +
-    "at which nodes and clients reach it. localhost is always included.\n\n" +
-    "--renew keeps the key and all settings that you do not change. Copy only node.crt to the " +
-    "node, which loads it without a restart.\n\n" +
+    "The certificate is valid only for node ID, at localhost and the hosts in --san. --renew " +
+    "keeps the key and all settings that you do not change.\n\n" +
     "For a node that uses --find, see raft tls host.",
   examples: {
     "raft tls issue 1 --san 10.0.0.1,node-1.example":
@@ -175,14 +173,13 @@ export const tlsHost = declareCommand({
   name: "tls host",
   isConfirmationOnly: true,
   summary: "Issue a certificate for a host whose node uses --find",
-  description: "Writes a directory for raft start --find --tls-dir. The certificate contains no " +
-    "node id. It is valid for any node at one of these hosts, even after the node's id " +
-    "changes. The certificate is named after the first host.\n\n" +
+  description: "Writes a directory for raft start --find --tls-dir. The certificate is valid for " +
+    "any node at one of these hosts, and is named after the first host. To renew it with the " +
+    "same hosts and key, pass only the first host and --renew.\n\n" +
     "If --find is a list or a file, nodes use the host names as written. If --find is a single " +
     "DNS name, nodes use the IP addresses that it resolves to, so list those addresses here. " +
-    "Alternatively, give each node its own name with --advertise, and list both the name and " +
-    "the address here.\n\n" +
-    "--renew keeps the key. To renew with the same list of hosts, pass only the first host.",
+    "Alternatively, give each node its own name with --advertise, and list both the name and the " +
+    "address here.",
   examples: {
     "raft tls host a.example": "issue a certificate for a.example, in tls/host-a.example",
     "raft tls host a.example,10.0.0.1": "also include the host's IP address",
@@ -240,11 +237,9 @@ export const tlsClient = declareCommand({
   name: "tls client",
   isConfirmationOnly: true,
   summary: "Issue a certificate for a client",
-  description: "Writes a directory for --tls-dir or RAFT_TLS_DIR, with ca.crt, client.crt and " +
-    "client.key. NAME identifies the client in access rules and logs.\n\n" +
-    "A reader can read, a writer can also write, and an operator can do everything.\n\n" +
-    "The cluster secret or your own CA signs the certificate. " +
-    "--renew keeps the role and the key.",
+  description: "Writes a directory for --tls-dir, with ca.crt, client.crt and client.key. NAME " +
+    "identifies the client in access rules and logs. A reader can read, a writer can also write, " +
+    "and an operator can do everything. --renew keeps the role and the key.",
   examples: {
     "raft tls client alice --role operator": "issue a certificate with full access, in tls/alice",
     "raft get greeting --tls-dir tls/alice": "use the certificate",
@@ -285,11 +280,8 @@ export const tlsToken = declareCommand({
   name: "tls token",
   summary: "Issue a bearer token for the HTTP API",
   description: "Prints a token that nodes accept over HTTPS in place of a client certificate. " +
-    "Nodes with your own CA need --api-tokens for that. NAME and the role have the same meaning " +
-    "as for raft tls client.\n\n" +
-    "The cluster secret or your own CA signs the token. It is valid only for one cluster name, " +
-    "and is not stored. " +
-    "To revoke it, pass the token or its id to raft tls revoke.",
+    "NAME and the role have the same meaning as for raft tls client. The token is not stored. To " +
+    "revoke it, pass the token or its id to raft tls revoke.",
   examples: {
     "raft tls token ci --role writer": "issue a token that can read and write for 30 days",
     "raft tls token web --role reader --valid 1h": "issue a token that can read for one hour",
@@ -321,17 +313,13 @@ export const tlsRevoke = declareCommand({
   name: "tls revoke",
   isConfirmationOnly: true,
   summary: "Revoke a certificate or a token on every node",
-  description:
-    "Run it as an operator of the cluster. Every node then rejects the credential, and " +
-    "closes its connections. A node that is down or joins later gets the list too, and so does " +
-    "a cluster that is restored from its backups. The certificate of a member cannot be " +
-    "revoked, nor the key that all holders of the secret share.\n\n" +
-    "Revoking a certificate also revokes all other certificates for the same key. If you no " +
-    "longer have the credential, pass the id that was printed when it was issued. A serial " +
-    "number of 32 or 40 hexadecimal digits revokes only that one certificate.\n\n" +
+  description: "Run it as an operator. Every node then rejects the credential, and all other " +
+    "certificates for the same key. ID is the id that was printed when the credential was " +
+    "issued. A serial number of 32 or 40 hexadecimal digits revokes only that one " +
+    "certificate.\n\n" +
     "If the directory --ca exists, the command also updates revoked.txt in it and in the " +
-    "directories below it, so that --renew creates a new key. Without credentials and " +
-    "--endpoints, it updates only those files. They take effect after you copy one to a node.",
+    "directories below it. Without credentials and --endpoints, it updates only those files. " +
+    "They take effect after you copy one to a node.",
   examples: {
     "raft tls revoke tls/web": "revoke the certificate of the client web",
     "raft tls revoke ci.token": "revoke the token in this file",

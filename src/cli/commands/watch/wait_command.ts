@@ -49,9 +49,8 @@ export const waitHealthy = declareCommand({
   name: "wait healthy",
   isConfirmationOnly: true,
   summary: "Wait until the cluster is healthy",
-  description: "Uses the same checks as raft health. Warnings that a deployment may resolve, " +
-    "such as failed work or a pause from raft work pause, are printed but ignored. " +
-    "Exits with code 4 if --timeout expires first.",
+  description: "Uses the checks of raft health, but ignores warnings that a deployment may " +
+    "resolve. Exits with code 4 if --timeout expires first.",
   examples: {
     "raft wait healthy --timeout 1m": "wait up to a minute for a healthy cluster",
     "raft wait healthy --voters 3": "also require exactly three voters",

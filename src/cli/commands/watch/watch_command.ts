@@ -319,25 +319,19 @@ function throwIfConditionUnmet({ globals }: CommandContext, flags: WatchFlags): 
 export const watch = declareCommand({
   name: "watch",
   summary: "Follow changes to keys",
-  description: "Prints each change to KEY, to the keys with --prefix, or to all keys. A line has " +
-    "the revision, the operation (put, del or expire), the key and its value. Each change is " +
-    "printed exactly once and in order, even if nodes fail.\n\n" +
-    "A command after -- runs for each change. It gets the change as one line of JSON on " +
-    "standard input, and in RAFT_WATCH_KEY, RAFT_WATCH_VALUE, RAFT_WATCH_OP and " +
-    "RAFT_WATCH_REVISION. A variable is unset if its data is binary or too large. --exec-mode " +
-    "handles changes that arrive while the command runs: queue runs it once per change, latest " +
-    "runs it once for the last change, and restart sends SIGTERM and starts it again. The exit " +
-    "code is that of the last run.\n\n" +
-    "With queue and latest, a failed run is repeated after 1s, and then with a backoff of up to " +
-    "30s, until it succeeds or the watch ends. With queue, later changes wait; with latest, a " +
-    "newer change replaces the run. --count and --until end the watch only after a successful " +
-    "run. Exit codes 126 and 127 end it at once. With restart, any failure does.\n\n" +
-    "With latest and restart, one transaction causes one run, which gets the last of its " +
-    "changes. --initial causes one run for all keys. If a prefix or range has no keys, that run " +
-    "has the operation empty and counts as one change.\n\n" +
-    "--from replays the history from an earlier revision, and exits with code 3 if that " +
-    "revision has been compacted. --timeout ends the watch, with exit code 4 if --count or " +
-    "--until was not reached.",
+  description: "Prints each change exactly once and in order, even if nodes fail. A line has the " +
+    "revision, the operation (put, del or expire), the key and its value.\n\n" +
+    "CMD gets the change as one line of JSON on standard input, and in RAFT_WATCH_KEY, " +
+    "RAFT_WATCH_VALUE, RAFT_WATCH_OP and RAFT_WATCH_REVISION. A variable is unset if its data is " +
+    "binary or too large. With --exec-mode latest or restart, a transaction causes one run for " +
+    "its last change, and --initial causes one run for all keys. If a prefix or range has no " +
+    "keys, that run has the operation empty, and counts as one change. The mode restart stops " +
+    "CMD with SIGTERM.\n\n" +
+    "With queue and latest, a failed run is repeated with a backoff of 1s to 30s. With latest, a " +
+    "newer change replaces it. --count and --until end the watch only after a successful run. " +
+    "Exit codes 126 and 127 end it at once. With restart, any failure does.\n\n" +
+    "The exit code is that of the last run. It is 3 if the revision in --from has been " +
+    "compacted, and 4 if --timeout expires before --count or --until is reached.",
   examples: {
     "raft watch config/color": "watch one key until Ctrl-C",
     "raft watch --prefix jobs/ --until jobs/7=done": "print changes until job 7 is done",
