@@ -1,7 +1,8 @@
 # Builds the raft image from the source in this folder. compose.yaml uses this file. To build only
 # the image:
 #   docker build --file Containerfile --tag raft .
-# See docs/guides/docker-compose.md. A release has its own Containerfile, which needs no build step.
+# See docs/guides/docker-and-kubernetes.md.
+# A release has its own Containerfile, which needs no build step.
 ARG BASE=docker.io/library/debian:bookworm-slim
 
 FROM docker.io/library/node:26-bookworm-slim AS build

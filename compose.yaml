@@ -1,7 +1,7 @@
 # A three-node cluster on one host, built from this folder:
 #   docker compose up --wait
 #   docker compose exec node1 raft put greeting hello
-# See docs/guides/docker-compose.md.
+# See docs/guides/docker-and-kubernetes.md.
 name: raft
 
 x-node: &node

@@ -97,7 +97,7 @@ groups:
             The node needs an operator. "raft status" shows the problem and how to fix it. Search
             docs/reference/troubleshooting.md for the name of the alarm.
 
-      # The next two rules render the health verdict of the nodes: see docs/reference/health.md.
+      # The next two rules render the health verdict of the nodes: see docs/reference/metrics.md.
       # Each node knows only some faults, so the worst report counts.
       - alert: RaftNoFaultTolerance
         expr: >-
@@ -208,7 +208,8 @@ groups:
           summary: "{{ or $labels.cluster $labels.job }} has failed or late timers or effects"
           description: >-
             A handler has failed, a timer is 5 minutes late, or an effect has been pending for 15
-            minutes. "raft work ls" shows the work and its errors. See docs/guides/failed-work.md.
+            minutes. "raft work ls" shows the work and its errors. See
+            docs/guides/timers-and-effects.md.
 
       - alert: RaftSqlWaiting
         expr: raft_sql_wait_seconds > 5

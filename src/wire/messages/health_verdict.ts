@@ -1,6 +1,6 @@
 /**
  * The health verdict of a cluster, as `raft health`, `/health` and `/live` send it in JSON.
- * src/client/health computes it, and docs/reference/health.md lists the codes.
+ * src/client/health computes it, and docs/reference/metrics.md lists the codes.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export const DERIVED_CODES = [
 
 /**
  * The kind of a finding. Applications may rely on these strings, and must tolerate new ones.
- * docs/reference/health.md lists them.
+ * docs/reference/metrics.md lists them.
  *
  * @ignore
  */

@@ -5,8 +5,8 @@ import { finding } from "../../../src/client/health/finding.ts";
 import { DERIVED_CODES } from "../../../src/wire/messages/health_verdict.ts";
 import { NOTE_CODES } from "../../../src/base/note_codes.ts";
 
-it("docs/reference/health.md lists every reason code with its severity", () => {
-  const rows = readFileSync("docs/reference/health.md", "utf8")
+it("docs/reference/metrics.md lists every reason code with its severity", () => {
+  const rows = readFileSync("docs/reference/metrics.md", "utf8")
     .matchAll(/^\| (.+?) \| (critical|warning|info) \|/gm);
   const listed = [...rows].flatMap(([, codes, severity]) =>
     codes!.split(", ").map((code) => `${code} ${severity}`)

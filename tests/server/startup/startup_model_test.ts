@@ -1,4 +1,4 @@
-/** Searches exhaustively for forks. See docs/reference/forks-and-clones.md for the result. */
+/** Searches exhaustively for forks. See docs/guides/disaster-recovery.md for the result. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { sliceOf } from "../../kit/slice.ts";
