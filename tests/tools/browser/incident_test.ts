@@ -5,6 +5,7 @@ import { Axis } from "../../../src/tools/browser/incident/axis.ts";
 import type { IncidentReport } from "../../../src/tools/incident/report/report.ts";
 import { timeOfDay } from "../../../src/tools/incident/report/wording.ts";
 import { incidentPage } from "../../../src/server/pages/incident_page.ts";
+import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { killedLeaderFile, reportOf, ReportWorld } from "../incident/report/report_world.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
@@ -56,6 +57,56 @@ describeInBrowser("the page of an incident", (test) => {
     for (const sentence of [killed.headline, ...sentences]) {
       assert.equal(text.split(sentence).length - 1, 1, sentence);
     }
+    await close();
+  });
+
+  test("the incident page dates an outage by its own start", async (browser) => {
+    const world = await ReportWorld.open();
+    world.cluster.crash(world.other, "kill");
+    await world.write(3_000);
+    world.cluster.crash(world.first, "kill");
+    await world.write(2_000);
+    const report = await reportOf(await world.save());
+    const [outageMs, episodeMs] = [report.outages[0]!.span[0], report.episodes.at(-1)!.span[0]];
+    assert.ok(outageMs - episodeMs > 2_000);
+    const { page, close } = await open(browser, report);
+    const time = timeOfDay(report.startsAtMs + outageMs).slice(0, 8);
+    assert.match(await page.locator(".headline").innerText(), new RegExp(`from ${time} UTC`));
+    await close();
+  });
+
+  test("the incident page does not report a late vote as a split vote", async (browser) => {
+    const world = await ReportWorld.open();
+    const { cluster, world: { network } } = world;
+    for (const node of cluster.nodes) cluster.crash(node, "kill");
+    network.cut({ from: [machineName(1)], to: [machineName(2)] });
+    // Nodes 1 and 2 both get the pre-vote of node 3, which then takes long to store its vote.
+    const statusOf = (id: number) => world.node(id).running?.raft.status();
+    for (const id of [1, 3]) cluster.start(world.node(id));
+    await world.until(() => statusOf(1)?.role === "candidate");
+    const { process } = world.first.machine.runtime!;
+    process.pause();
+    cluster.start(world.node(2));
+    await world.until(() => statusOf(2)?.term === 3);
+    world.node(3).machine.disk.stall(2_500);
+    process.resume();
+    await world.write(6_000);
+    const { page, close } = await open(browser, await reportOf(await world.save()));
+    const events = await page.locator(".moments li").allTextContents();
+    const elections = events.filter((text) => text.includes("started an election in term 3"));
+    assert.equal(elections.length, 2, events.join("\n"));
+    assert.doesNotMatch(events.join("\n"), /split/);
+    assert.match(elections.join("\n"), /the vote of node 3 arrived too late/);
+    await close();
+  });
+
+  test("the focus in the incident's event list follows the highlight", async (browser) => {
+    const { page, close } = await open(browser, killed);
+    await page.getByText("All events").click();
+    await page.getByRole("button", { name: /started an election in term 3/ }).click();
+    await page.keyboard.press("ArrowRight");
+    await shows(page, "is the leader in term 3");
+    assert.equal(await page.locator(".moments [aria-current]:focus").count(), 1);
     await close();
   });
 

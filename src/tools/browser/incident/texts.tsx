@@ -64,6 +64,7 @@ export function EventList({ report: { moments, startsAtMs }, nowMs, seek }: Play
     const isInView = top >= 0 && top + (item?.offsetHeight ?? 0) <= all.clientHeight;
     // Scroll only the list, never the page.
     if (!isInView) all.scrollTop += top - all.clientHeight / 4;
+    if (all.querySelector(":focus:not([aria-current])")) item?.focus({ preventScroll: true });
   }, [count, isOpen]);
   return useMemo(
     () => (

@@ -7,12 +7,7 @@
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
-import {
-  corruptIncidentError,
-  type Incident,
-  type IncidentHeader,
-  type IncidentRecord,
-} from "../incident_file.ts";
+import { corruptIncidentError, type Incident, type IncidentRecord } from "../incident_file.ts";
 import { checkRecord, WALL_MS_MAX } from "./check_record.ts";
 import { Elections } from "./elections.ts";
 import { Journal } from "./journal.ts";
@@ -33,14 +28,14 @@ const NAME_CHARACTERS_MAX = 260;
  */
 export async function buildReport({ header, turns }: Incident): Promise<IncidentReport> {
   const { startsAtMs } = header;
-  const context = new AnalysisContext();
+  const context = new AnalysisContext(header);
   const links = new Links(context);
   const outages = new Outages(context, links);
-  const recoveries = new Recoveries(context, header);
+  const recoveries = new Recoveries(context);
   // `finish` is called in this order, and the outage analyzer must be last.
   const analyzers: readonly Analyzer[] = [
     new Liveness(context),
-    new Hosts(context, header),
+    new Hosts(context),
     new Elections(context),
     new Journal(context),
     recoveries,
@@ -90,7 +85,7 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
     recoveries: recoveries.detectedRecoveries,
     outages: outages.detectedOutages,
     moments,
-    nodes: buildReportNodes(context, header),
+    nodes: buildReportNodes(context),
     members: context.members,
     cuts: links.cuts,
     messages: links.messages.retainedItems().sort((a, b) => a[0] - b[0]),
@@ -120,13 +115,13 @@ function mergeSpans(spans: readonly Span[]): Span[] {
   return union;
 }
 
-function buildReportNodes(context: AnalysisContext, { names }: IncidentHeader): ReportNode[] {
+function buildReportNodes(context: AnalysisContext): ReportNode[] {
   const [states, logs] = [context.nodeStates.retainedItems(), context.logStates.retainedItems()];
   const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
     all.filter(([of]) => of === id).map(([, item]) => item);
   return [...context.nodes.values()].sort((a, b) => a.id - b.id).map(
     ({ id, recordedSpans: runs }) => {
-      const name = names?.[id];
+      const name = context.header.names?.[id];
       return {
         id,
         // Allow only printable ASCII, so that a name cannot send control sequences to a terminal.

@@ -17,7 +17,11 @@ import {
   TIMELINE_STATES_MAX,
 } from "../../../base/limits.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
-import { corruptIncidentError, type IncidentRecord } from "../incident_file.ts";
+import {
+  corruptIncidentError,
+  type IncidentHeader,
+  type IncidentRecord,
+} from "../incident_file.ts";
 import type { LogState, Members, NodeState, Span, TimelineEvent } from "./report.ts";
 import { Downsampler } from "./downsampler.ts";
 import { durationText } from "./wording.ts";
@@ -107,6 +111,7 @@ interface RepeatedEvent {
 }
 
 export class AnalysisContext {
+  readonly header: IncidentHeader;
   nowMs = 0;
   /** True during the records that begin a section. They describe existing state, not changes. */
   isInitialState = false;
@@ -121,6 +126,10 @@ export class AnalysisContext {
   droppedCount = 0;
   #timelineEvents: TimelineEvent[] = [];
   readonly #repeatedEvents = new Map<string, RepeatedEvent>();
+
+  constructor(header: IncidentHeader) {
+    this.header = header;
+  }
 
   node(id: NodeId): NodeView {
     let node = this.nodes.get(id);

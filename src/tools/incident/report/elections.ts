@@ -6,7 +6,8 @@
  */
 import type { StateRecord } from "../../../server/black_box/box_record.ts";
 import type { Message, RequestVoteResponse } from "../../../core/consensus/messages.ts";
-import { counted } from "../../../base/text/counted.ts";
+import { majorityOf } from "../../../base/majority.ts";
+import { counted, plural } from "../../../base/text/counted.ts";
 import type { NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
@@ -31,10 +32,13 @@ interface CampaignReason {
   readonly weight: number;
 }
 
+/** A `late` vote was granted, but arrived after the candidate had given up the election. */
+type Vote = "granted" | "refused" | "late";
+
 interface Candidacy {
   readonly atMs: number;
   readonly reason: CampaignReason;
-  readonly votes: Map<NodeId, boolean>;
+  readonly votes: Map<NodeId, Vote>;
 }
 
 interface Election {
@@ -171,8 +175,7 @@ export class Elections implements Analyzer {
     if (isFirst) return { text: "the cluster was new and had no leader", weight: WEIGHTS.detail };
     const before = this.#elections.get(node.term);
     if (before !== undefined && before.victory === null && before.candidates.size > 0) {
-      const isSplit = before.candidates.size > 1;
-      const what = isSplit ? "the votes were split in" : "it knew of no winner of";
+      const what = this.#isSplit(before) ? "the votes were split in" : "it knew of no winner of";
       return { text: `${what} term ${node.term}`, weight };
     }
     if (leader === null) {
@@ -187,6 +190,15 @@ export class Elections implements Analyzer {
     }
     const silence = durationText(nowMs - leader.contactMs);
     return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
+  }
+
+  /** True if every running voter has voted, and none of several candidates has a majority. */
+  #isSplit({ candidates }: Election): boolean {
+    const { voters } = this.#context;
+    const tallies = [...candidates]
+      .map(([id, { votes }]) => [id, ...votersOf(votes, "granted", "late")]);
+    return tallies.length > 1 && tallies.every((ids) => ids.length < majorityOf(voters.length)) &&
+      voters.every((id) => tallies.flat().includes(id) || !this.#context.node(id).isRecording);
   }
 
   #onMessageSent(node: NodeView, view: ElectionView, to: NodeId, message: Message): void {
@@ -230,7 +242,8 @@ export class Elections implements Analyzer {
       view.leader.contactMs = nowMs;
       view.leader.isGone = false;
     } else if (message.type === "requestVoteResponse") {
-      if (message.preVote) view.preVote?.votes.set(from, message.voteGranted === true);
+      const vote = message.voteGranted ? "granted" : "refused";
+      if (message.preVote) view.preVote?.votes.set(from, vote);
       else this.#recordVote(message, { by: from, to: node.id });
     } else if (message.type === "requestVoteRequest" && !message.preVote) {
       const { candidates } = this.#electionForTerm(message.term);
@@ -245,13 +258,16 @@ export class Elections implements Analyzer {
 
   #recordVote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
     if (response.preVote) return;
+    const candidate = this.#context.node(to);
     // A rejection carries the voter's term, which can differ from the term of the election.
-    const term = response.voteGranted ? response.term : this.#context.node(to).term;
+    const term = response.voteGranted ? response.term : candidate.term;
     const { candidates, victory } = this.#elections.get(term) ?? {};
     // A vote long after the win did not affect the result.
     if (victory && this.#context.nowMs - victory.atMs > this.#context.heartbeatMs) return;
     const votes = candidates?.get(to)?.votes;
-    if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
+    const isWaiting = candidate.term === term && ["candidate", "leader"].includes(candidate.role);
+    if (!response.voteGranted) votes?.getOrInsert(by, "refused");
+    else votes?.set(by, isWaiting || !candidate.isRecording ? "granted" : "late");
   }
 
   #reportStepDown(node: NodeView, now: RoleRecord): void {
@@ -280,7 +296,7 @@ export class Elections implements Analyzer {
     const { atMs, lastMs, count, reason, votes } = view.preVote;
     view.preVote = null;
     const often = count === 1 ? "" : ` ${counted(count, "time")} in ${durationText(lastMs - atMs)}`;
-    const refusers = nodesThatVoted(votes, false);
+    const refusers = votersOf(votes, "refused");
     const answer = refusers.length > 0
       ? ` ${capitalize(nodesText(refusers))} refused.`
       : votes.size === 0
@@ -304,15 +320,11 @@ export class Elections implements Analyzer {
     this.#reportedTerm = Math.max(this.#reportedTerm, term);
     for (const [id, { atMs, reason, votes }] of candidates) {
       const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
-      const [granters, refusers] = [nodesThatVoted(votes, true), nodesThatVoted(votes, false)];
-      const got = granters.length === 0
-        ? "no vote but its own"
-        : `the ${granters.length === 1 ? "vote" : "votes"} of ${nodesText(granters)}`;
-      const refused = refusers.length === 0 ? "" : `; ${nodesText(refusers)} refused`;
+      const got = describeVotes(votes);
       const end = victory?.by === id
         ? `It became leader ${durationText(Math.max(0, victory.atMs - atMs))} later, with ${got}`
         : `The recording does not show that it won. It received ${got}`;
-      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
+      const text = `Node ${id} started an election in term ${term}${why}. ${end}.`;
       context.addEvent({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
     }
     if (victory !== null) {
@@ -339,6 +351,16 @@ function stepDownFault(node: NodeView): string | null {
   return node.hasInput("stateDeviates") ? "its state differed from that of the others" : null;
 }
 
-function nodesThatVoted(votes: ReadonlyMap<NodeId, boolean>, isGranted: boolean): NodeId[] {
-  return [...votes].filter(([, vote]) => vote === isGranted).map(([id]) => id);
+function votersOf(votes: Candidacy["votes"], ...kinds: readonly Vote[]): NodeId[] {
+  return [...votes].filter(([, vote]) => kinds.includes(vote)).map(([id]) => id);
+}
+
+function describeVotes(votes: Candidacy["votes"]): string {
+  const granted = votersOf(votes, "granted");
+  const late = votersOf(votes, "late");
+  const refused = votersOf(votes, "refused");
+  const votesText = (ids: NodeId[]) => `the ${plural(ids.length, "vote")} of ${nodesText(ids)}`;
+  return (granted.length === 0 ? "no vote but its own" : votesText(granted)) +
+    (late.length === 0 ? "" : `; ${votesText(late)} arrived too late`) +
+    (refused.length === 0 ? "" : `; ${nodesText(refused)} refused`);
 }

@@ -8,7 +8,7 @@ import type { CoreOutputRecord } from "../../../server/black_box/box_record.ts";
 import type { Timer } from "../../../core/consensus/input.ts";
 import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
+import type { IncidentRecord } from "../incident_file.ts";
 import { nodeRoleLabel } from "./liveness.ts";
 import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
 import { type UnavailabilityReason, WEIGHTS } from "./report.ts";
@@ -62,14 +62,12 @@ class Host {
 
 export class Hosts implements Analyzer {
   readonly #context: AnalysisContext;
-  readonly #header: IncidentHeader;
   readonly #hosts = new Map<NodeId, Host>();
   /** The last known offset of each node's wall clock from the incident's clock. */
   readonly #wallClockOffsetsMs = new Map<NodeId, number>();
 
-  constructor(context: AnalysisContext, header: IncidentHeader) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
-    this.#header = header;
   }
 
   visit(record: IncidentRecord, node: NodeView): void {
@@ -267,7 +265,7 @@ export class Hosts implements Analyzer {
   }
 
   #checkClock({ id }: NodeView, wallMs: number): void {
-    const { startsAtMs, tracks } = this.#header;
+    const { startsAtMs, tracks } = this.#context.header;
     const atMs = this.#context.nowMs;
     const aheadMs = wallMs - startsAtMs - atMs;
     const isChanged = Math.abs(aheadMs - (this.#wallClockOffsetsMs.get(id) ?? 0)) >= OFF_MS;

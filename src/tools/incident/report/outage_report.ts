@@ -23,7 +23,7 @@ import {
 } from "./availability.ts";
 import { findOutageCause, type OutageExplanation } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./report.ts";
-import { capitalize, durationText, nodesText, outageDurationText } from "./wording.ts";
+import { capitalize, durationText, nodesText, outageDurationText, timeOfDay } from "./wording.ts";
 
 /** The time between two proofs that the cluster could accept a write (see outages.ts). */
 export interface UnprovenPeriod {
@@ -177,6 +177,7 @@ function describeOutage(part: PeriodPart, evidence: AvailabilityEvidence): Outag
       } of the outage, ` +
       "so it may have been shorter: a crash can lose the last seconds of a recording.",
   ];
+  const startMs = isStartKnown ? evidence.context.header.startsAtMs + provenSpan[0] : null;
   const measure = { certainty, durationMs, isOngoing } as const;
   return {
     ...measure,
@@ -185,7 +186,7 @@ function describeOutage(part: PeriodPart, evidence: AvailabilityEvidence): Outag
     cause: cause.code,
     nodes: cause.nodes,
     newLeaderId: isLast && isConfirmed ? period.newLeaderId : null,
-    headline: impactText(measure, { isBrief, recorders }) + causeClause(cause, certainty),
+    headline: impactText(measure, { isBrief, recorders, startMs }) + causeClause(cause, certainty),
     caveats: caveats.filter((sentence) => sentence !== false),
   };
 }
@@ -208,9 +209,15 @@ function longestObservedSpan(intervals: readonly StableInterval[]): Span {
 
 function impactText(
   outage: Pick<Outage, "certainty" | "durationMs" | "isOngoing">,
-  { isBrief, recorders }: { readonly isBrief: boolean; readonly recorders: ReadonlySet<NodeId> },
+  { isBrief, recorders, startMs }: {
+    readonly isBrief: boolean;
+    readonly recorders: ReadonlySet<NodeId>;
+    /** The wall-clock time of the start, or null if it is unknown. */
+    readonly startMs: number | null;
+  },
 ): string {
-  const duration = outageDurationText(outage);
+  const start = startMs === null ? "" : ` from ${timeOfDay(startMs).slice(0, 8)} UTC`;
+  const duration = outageDurationText(outage) + start;
   if (outage.certainty === "unconfirmed") {
     const end = outage.isOngoing ? ", until the recording ended" : "";
     return `${capitalize(nodesText(recorders))} saw no write commit for ${duration}${end}`;

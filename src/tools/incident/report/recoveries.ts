@@ -9,7 +9,7 @@ import {
   type RecoveryRecord,
   recoveryText,
 } from "../../../base/recovery_record.ts";
-import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
+import type { IncidentRecord } from "../incident_file.ts";
 import type { AnalysisContext, Analyzer } from "./context.ts";
 import { type ReportRecovery, WEIGHTS } from "./report.ts";
 import { dayAndTime } from "./wording.ts";
@@ -18,12 +18,10 @@ export class Recoveries implements Analyzer {
   /** Oldest first. Set by `finish`. */
   detectedRecoveries: readonly ReportRecovery[] = [];
   readonly #context: AnalysisContext;
-  readonly #header: IncidentHeader;
   #records: readonly RecoveryRecord[] = [];
 
-  constructor(context: AnalysisContext, header: IncidentHeader) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
-    this.#header = header;
   }
 
   visit(record: IncidentRecord): void {
@@ -35,7 +33,7 @@ export class Recoveries implements Analyzer {
     const context = this.#context;
     this.detectedRecoveries = this.#records.map((record) => ({
       event: record.event,
-      atMs: record.timeMs - this.#header.startsAtMs,
+      atMs: record.timeMs - this.#context.header.startsAtMs,
       index: record.index,
       text: `${recoveryText(record, ` at ${dayAndTime(record.timeMs)} UTC`)}.`,
     }));
