@@ -199,6 +199,76 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
+  test("Step forward does nothing if no node is running, and the page says why", async (browser) => {
+    const { page, close } = await openPage(browser, "learn");
+    for (const node of [1, 2, 3]) await mouse(page).does(node, "Kill");
+    await page.locator(".state").getByText("No member is running").waitFor();
+    await page.getByRole("button", { name: "Step forward" }).click();
+    assert.equal(await page.getByRole("slider").inputValue(), "0");
+    await close();
+  });
+
+  test("a candidate shows only the votes of its current election", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
+    const user = mouse(page);
+    const marks = page.locator(".votes .given, .ballot");
+    for (const node of [3, 4, 5]) await user.does(node, "Kill");
+    await waitUntil(user, () => page.getByRole("button", { name: "Node 1: cand" }).isVisible());
+    assert.equal(await marks.count(), 0);
+
+    await page.goto(`${page.url().split("#")[0]}#elect`);
+    await page.getByRole("heading", { name: "choose its leader" }).waitFor();
+    await user.does(3, "Expire timer");
+    await page.getByRole("slider").fill("500");
+    await page.getByText("Node 3 requests votes in term 1").waitFor();
+    assert.equal(await page.locator(".votes .given").count(), 3);
+    assert.equal(await page.locator(".ballot").count(), 2);
+    await close();
+  });
+
+  test("the lesson on partitions describes no partition after the network is healed", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "heal" });
+    const user = mouse(page);
+    await user.heals();
+    await user.does(1, "Kill");
+    await user.does(2, "Kill");
+    await waitUntil(user, async () => await leaderOn(page) > 2);
+    assert.doesNotMatch(await page.locator(".lesson").innerText(), /two sides|is partitioned/);
+    await close();
+  });
+
+  test("a rejected pre-vote names either the term or the log", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "old-term" });
+    const user = mouse(page);
+    for (const node of [1, 2]) await user.does(node, "Kill");
+    await user.waits();
+    await user.does(5, "Start");
+    await user.does(5, "Expire timer");
+    await waitUntil(user, () => page.getByRole("link", { name: "Next:" }).isVisible());
+    const events = await page.locator(".happenings").innerText();
+    assert.match(events, /request of node 5: it is already in term 3/);
+    assert.match(events, /request of node [34]: the log of node [34] is out of date/);
+    assert.doesNotMatch(events, /the log (or the term )?of node 5/);
+    await close();
+  });
+
+  test("the partition form starts empty in each lesson", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
+    const form = page.getByText("Partition the network");
+    await form.click();
+    await page.getByRole("checkbox", { name: "5" }).check();
+    await page.goto(page.url().replace("minority", "elect"));
+    await page.getByRole("heading", { name: "choose its leader" }).waitFor();
+    assert.equal(await page.locator(".controls :checked").count(), 0);
+    await form.click();
+    await page.getByRole("checkbox", { name: "2" }).check();
+    await page.getByRole("button", { name: "Partition" }).click();
+    await page.getByRole("button", { name: "Copy link" }).click();
+    await page.reload();
+    await page.getByText("2 cannot reach 1 and 3").waitFor();
+    await close();
+  });
+
   test("Heal works for a node that is down, and space plays after a click", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     const user = mouse(page);

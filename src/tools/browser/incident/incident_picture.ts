@@ -104,9 +104,6 @@ function drawnNodeAt(
     const run = termRuns.findLast(({ firstIndex }) => firstIndex <= index);
     return { index, term: run?.term ?? 0, text: "" };
   });
-  // Hide a vote after the candidate has won that term, even if that leader has failed since.
-  const isDecided = report.nodes.find((other) => other.id === votedFor)?.states
-    .some((state) => state.role === "leader" && state.term === term && state.atMs <= nowMs);
   const isPaused = fault?.kind === "stood_still";
   return {
     id,
@@ -116,8 +113,9 @@ function drawnNodeAt(
     commitIndex,
     entries,
     role: isPaused ? "unreachable" : role === "follower" && !isVoter ? "learner" : ROLES[role],
+    isPreCandidate: role === "preCandidate",
     note: fault === undefined ? gapNote : FAULTS[fault.kind]!,
-    votedFor: isDecided ? null : votedFor || null,
+    votedFor: votedFor || null,
     timer: null,
     firstIndex: baseIndex + 1,
     ...(members?.witness === id &&

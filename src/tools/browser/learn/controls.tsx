@@ -4,7 +4,6 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 import { Panel } from "../parts/panel.tsx";
 import { healAction, nodeActions, perform, sendAction, type UserAction } from "./user_actions.ts";
 import { Key } from "../parts/keys.tsx";
@@ -57,27 +56,21 @@ function CommandForm({ session, updateSession }: OpenSession): JSX.Element {
 }
 
 function SplitForm({ session, updateSession }: OpenSession): JSX.Element {
-  const [side, setSide] = useState<readonly number[]>([1, 2]);
   return (
     <details>
       <summary>Partition the network</summary>
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          updateSession((session) => session.act({ type: "split", nodes: side }));
+          const nodes = new FormData(event.currentTarget).getAll("side").map(Number);
+          updateSession((session) => session.act({ type: "split", nodes }));
         }}
       >
         <fieldset class="row">
           <legend>Nodes on one side</legend>
           {session.facts.picture.nodes.map(({ id }) => (
             <label key={id}>
-              <input
-                type="checkbox"
-                checked={side.includes(id)}
-                onChange={({ currentTarget }) =>
-                  setSide(currentTarget.checked ? [...side, id] : side.filter((one) => one !== id))}
-              />{" "}
-              {id}
+              <input type="checkbox" name="side" value={id} /> {id}
             </label>
           ))}
         </fieldset>
@@ -102,7 +95,7 @@ export function Controls(props: OpenSession): JSX.Element {
       <div class="row">
         <ActionButton control={healAction} {...props} />
       </div>
-      <SplitForm {...props} />
+      <SplitForm key={session.lesson.id} {...props} />
     </Panel>
   );
 }

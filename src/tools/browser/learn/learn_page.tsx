@@ -67,8 +67,10 @@ export function LearnPage(): JSX.Element {
   const open = useSession();
   const [isOn, setOn] = useShortcuts(shortcutHandlers(open));
   const { session, solved, linkError, updateSession } = open;
-  const { violation } = session.facts;
-  const state = pictureSentence(session.facts.picture);
+  const { violation, picture } = session.facts;
+  const state = picture.nodes.every(({ role }) => role === "unreachable")
+    ? "No member is running. Select a node and start it."
+    : pictureSentence(picture);
   const alarm = violation === null
     ? linkError
     : "You found a bug in this program. Please report it and include a link to this moment: " +
@@ -99,14 +101,14 @@ export function LearnPage(): JSX.Element {
             </p>
             <Announcement text={state} />
             <Ring
-              picture={session.facts.picture}
+              picture={picture}
               selected={session.node}
               onSelect={(id) => updateSession((session) => session.selectedNodeId = id)}
             />
           </section>
           <TimeControls {...open} />
           <Panel class="all-logs" title="Raft logs">
-            <Logs picture={session.facts.picture} />
+            <Logs picture={picture} />
           </Panel>
         </div>
         <div class="side">

@@ -10,7 +10,10 @@ import type { Scenario, WorldFacts } from "./world.ts";
 /** Explanatory text. A term between two asterisks is displayed as a newly defined term. */
 export type Markup = string;
 
-/** A paragraph that appears when its condition is first met, and then stays visible. */
+/**
+ * A paragraph that appears when its condition is first met. It then stays visible, so its text must
+ * stay true if the state changes.
+ */
 export interface Note {
   readonly text: Markup;
   /** The condition for showing the paragraph. Default: shown from the start. */

@@ -32,7 +32,7 @@ const elect: Lesson = {
       text:
         "Raft keeps the same list of commands, the *log*, on several computers, even if some of " +
         "them fail. One node, the *leader*, decides the order of the commands. These three " +
-        "nodes have no leader yet. Press Play.",
+        "nodes start without a leader. Press Play.",
     },
     {
       when: ({ picture }) => picture.nodes.some(({ role }) => role !== "follower"),
@@ -82,8 +82,8 @@ const minority: Lesson = {
   notes: [
     {
       text:
-        "Node 1 is the leader. Press Play and send it a command. The leader appends the command " +
-        "to its log and replicates it to the other nodes.",
+        "Node 1 starts as the leader. Press Play and send it a command. The leader appends the " +
+        "command to its log and replicates it to the other nodes.",
     },
     {
       when: ({ committed }) => committed.length > 0,
@@ -134,15 +134,17 @@ const heal: Lesson = {
   notes: [
     {
       text:
-        "The network is partitioned: nodes 1 and 2 cannot reach the other three. Node 1 is still " +
-        `the leader and has just received the command "red". It can replicate that command ` +
-        "only to node 2. Press Play.",
+        "This lesson starts with a partition: nodes 1 and 2 cannot reach the other three. Node 1 " +
+        `is still the leader and has just received the command "red". It can replicate that ` +
+        "command only to node 2. Press Play.",
     },
     {
-      when: ({ picture }) => (leaderOf(picture)?.id ?? 0) > 2,
-      text: "Nodes 3, 4 and 5 are a majority and have elected a leader in a higher term. Nodes 1 " +
-        "and 2 cannot elect a leader or commit anything, so the two sides cannot commit " +
-        "conflicting commands.",
+      when: ({ picture, hasCutLinks }) =>
+        hasCutLinks && (leaderOf(picture)?.id ?? 0) > 2 &&
+        partitionSides(picture).some((side) => side.join() === "3,4,5"),
+      text: "Nodes 3, 4 and 5 are a majority and have elected a leader in a higher term. While " +
+        "the partition lasts, nodes 1 and 2 cannot elect a leader or commit anything. So the " +
+        "two sides cannot commit conflicting commands.",
     },
     {
       when: ({ picture }) => isHealed(picture) && (leaderOf(picture)?.term ?? 0) > 1,
@@ -180,14 +182,14 @@ const oldTerm: Lesson = {
   notes: [
     {
       text: `Find the command "blue" in the logs. Node 1 appended it in term 1 and then crashed. ` +
-        `Node 1 is now the leader again, in term 3, and has just replicated "blue" to a third ` +
-        "node. A majority has the entry, but it is not committed yet.",
+        `At the start of this lesson, node 1 is the leader again, in term 3, and has just ` +
+        `replicated "blue" to a third node. A majority has the entry, but it is not committed yet.`,
     },
     {
       text:
-        "Node 5 is unreachable. It was the leader in term 2 and has a different entry at that " +
-        "index. A node rejects a candidate whose log ends in an older term than its own. The " +
-        "log of node 5 ends in a newer term, so nodes 3 and 4 would vote for it.",
+        "At the start, node 5 is unreachable. It was the leader in term 2 and has a different " +
+        "entry at that index. A node rejects a candidate whose log ends in an older term than " +
+        "its own. The log of node 5 ends in a newer term, so nodes 3 and 4 would vote for it.",
     },
     {
       when: ({ picture }) =>
@@ -227,7 +229,8 @@ const members: Lesson = {
     {
       text:
         "Node 3 has failed permanently. Two of three nodes are still a majority, but after one " +
-        "more failure nothing can be committed. Node 4 is running, but is not a *member* yet.",
+        "more failure nothing can be committed. At the start, node 4 is running but is not a " +
+        "*member*.",
     },
     {
       when: ({ picture }) => picture.nodes.some(({ id, lastIndex }) => id === 4 && lastIndex > 0),

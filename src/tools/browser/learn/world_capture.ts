@@ -41,6 +41,7 @@ export function captureNode(
     drawnNode: {
       id,
       role: isMember ? drawnRole(role, isVoter) : "unreachable",
+      isPreCandidate: role === "preCandidate",
       ...(isUp && !isMember && { label: "Running" }),
       note: nodeStatusNote(cluster, node, isMember),
       // The term and the vote are persisted before any other node can observe them.

@@ -5,9 +5,10 @@
  * @module
  */
 import type { Message } from "../../../core/consensus/messages.ts";
+import type { InFlight } from "../../simulator/cores/cluster.ts";
 import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
 import type { CoreNode } from "../../simulator/cores/node.ts";
-import type { Configuration, NodeId } from "../../../base/types.ts";
+import type { Configuration } from "../../../base/types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
 import { joinWithAnd } from "../../incident/report/wording.ts";
 import { entryLabel, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
@@ -46,14 +47,18 @@ export function isRejectedPreVote(message: Message): boolean {
   return message.type === "requestVoteResponse" && message.preVote && !message.voteGranted;
 }
 
-/** Explains the rejection that `voter` has just sent. */
-export function describeRejectedPreVote({ id, core, timers }: CoreNode, candidate: NodeId): string {
+/** Explains why a node has just rejected a pre-vote request. */
+export function describeRejectedPreVote(
+  { id, core, timers }: CoreNode,
+  { from: candidate, message }: InFlight,
+): string {
   const rejects = `Node ${id} rejects the pre-vote request of node ${candidate}`;
   if (core.isLeader) return `${rejects}: node ${id} is the leader`;
   if (core.leaderId !== null && timers.has("leaderContact")) {
     return `${rejects}: it recently received a heartbeat from node ${core.leaderId}`;
   }
-  return `${rejects}: the log or the term of node ${candidate} is out of date`;
+  if (message.term <= core.term) return `${rejects}: it is already in term ${core.term}`;
+  return `${rejects}: the log of node ${candidate} is out of date`;
 }
 
 export function describeMembers(before: Configuration, after: Configuration): string | null {

@@ -68,8 +68,10 @@ export class WorldRun {
     if (this.violation === null) this.nowMs = Math.max(this.nowMs, atMs);
   }
 
+  /** Does nothing if no message or timer is pending. */
   step(): void {
-    this.advanceTo(this.#cluster.nextStepMs);
+    const { nextStepMs } = this.#cluster;
+    if (nextStepMs < Infinity) this.advanceTo(nextStepMs);
   }
 
   /**
@@ -165,7 +167,9 @@ export class WorldRun {
     for (const sent of messages) {
       if (!isRejectedPreVote(sent.message)) continue;
       if (last?.messages.some(({ number }) => number === sent.number)) continue;
-      this.#addEvent(describeRejectedPreVote(cluster.node(sent.from), sent.to));
+      // The request that has just arrived was the oldest message on its link.
+      const request = last!.messages.find(({ from, to }) => from === sent.to && to === sent.from)!;
+      this.#addEvent(describeRejectedPreVote(cluster.node(sent.from), request));
     }
     const { committed } = cluster.checker;
     let configuration = last?.configuration ?? cluster.node(1).core.configuration;

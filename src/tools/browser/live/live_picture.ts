@@ -124,6 +124,8 @@ function drawNode(
     id,
     isVoter,
     role: status?.role ?? "unreachable",
+    // The status does not distinguish a pre-vote, but only a finished election leaves entries.
+    isPreCandidate: runs.at(-1)?.term === last?.term,
     note: "",
     term: last?.term ?? 0,
     votedFor: activity?.votedFor || null,

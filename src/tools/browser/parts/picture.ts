@@ -21,6 +21,8 @@ export type DrawnWitnessState = "idle" | "active" | "no vote";
 export interface DrawnNode {
   readonly id: number;
   readonly role: DrawnRole;
+  /** True if a candidate only requests pre-votes. The votes in its term are then old ones. */
+  readonly isPreCandidate?: boolean;
   /** Replaces the name of the role. A running node outside the cluster is drawn as unreachable. */
   readonly label?: string;
   /** An extra note to display, such as why the node is unreachable, or "". */
@@ -70,6 +72,12 @@ export interface Picture {
  */
 export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefined {
   return nodes.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
+}
+
+/** True if `voter` has voted for `candidate` in an election that is still running. */
+export function hasCurrentVote(candidate: DrawnNode, voter: DrawnNode): boolean {
+  return candidate.role === "candidate" && !candidate.isPreCandidate &&
+    voter.votedFor === candidate.id && voter.term === candidate.term;
 }
 
 /**

@@ -1,21 +1,19 @@
 /**
  * Draws a badge on each follower with the id of the candidate that it voted for. The badge
- * disappears when that term has a leader.
+ * disappears when that election ends.
  *
  * @module
  */
 import type { JSX } from "preact";
-import type { DrawnNode } from "../picture.ts";
+import { type DrawnNode, hasCurrentVote } from "../picture.ts";
 import { radiusOf, type RingLayout } from "./ring_layout.ts";
 
 /** Hidden from screen readers, because each node's label already includes its vote. */
 export function Ballots(
   { nodes, layout }: { readonly nodes: readonly DrawnNode[]; readonly layout: RingLayout },
 ): JSX.Element {
-  const isDecided = (term: number) =>
-    nodes.some((other) => other.role === "leader" && other.term === term);
-  const shown = nodes.filter(({ role, term, votedFor }) =>
-    role === "follower" && votedFor !== null && !isDecided(term)
+  const shown = nodes.filter((voter) =>
+    voter.role === "follower" && nodes.some((candidate) => hasCurrentVote(candidate, voter))
   );
   return (
     <g aria-hidden="true">

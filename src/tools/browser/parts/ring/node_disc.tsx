@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import type { DrawnNode } from "../picture.ts";
+import { type DrawnNode, hasCurrentVote } from "../picture.ts";
 import type { Point } from "./ring_layout.ts";
 import { nodeSentence, nodeStatusLine, roleLabel } from "../sentences.ts";
 import { termClass } from "../term_class.ts";
@@ -31,8 +31,7 @@ export function NodeDisc(
   { node, nodes, center: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
 ): JSX.Element {
   const { id, role, term, witnessState } = node;
-  const votes = nodes.filter((other) => other.isVoter)
-    .map((other) => other.votedFor === id && other.term === term);
+  const votes = nodes.filter(({ isVoter }) => isVoter).map((voter) => hasCurrentVote(node, voter));
   const sentence = nodeSentence(node);
   const isSmall = radius < RADIUS_SMALL_PX;
   return useMemo(() => {
