@@ -272,11 +272,11 @@ function clientAccessFindings({ members, probes }: ClusterState): HealthFinding[
   const message =
     `this client cannot reach ${formatNodeIds(nodes)}, but the cluster is connected ` +
     `to ${nodes.length === 1 ? "it" : "them"} (${details})`;
-  const check = action(
-    "check_client_access",
-    "for a complete health check, run the command on a host that can reach every member",
-  );
-  return [finding("unreachable_from_client", message, { nodes, actions: [check] }), ...findings];
+  const actions = asAlternatives([
+    action("check_node", `check ${formatNodeIds(nodes)}: a paused node stays connected at first`),
+    action("check_client_access", "run the command on a host that can reach every member"),
+  ]);
+  return [finding("unreachable_from_client", message, { nodes, actions }), ...findings];
 }
 
 /** `memberFinding` covers the members to which the leader has no connection. */

@@ -17,6 +17,7 @@ import {
   type AssessedState,
   type ClusterState,
   lacksConnection,
+  type MemberPresence,
   type MemberState,
 } from "./cluster_state.ts";
 
@@ -59,6 +60,15 @@ function quorumMarginAfterFailover(state: ClusterState, ids: readonly NodeId[]):
 function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): number {
   if (voters.length === 0) return -1;
   return voters.filter((id) => ids.includes(id)).length - majorityOf(voters.length);
+}
+
+/** True if a quorum needs voters that are connected to other nodes, but did not respond. */
+export function dependsOnSilentVoters(state: ClusterState): boolean {
+  const idsOf = (wanted: MemberPresence): NodeId[] =>
+    state.members.filter(({ presence }) => presence === wanted).map(({ id }) => id);
+  const responding = idsOf("responding");
+  return quorumMargin(state, responding) < 0 &&
+    quorumMargin(state, [...responding, ...idsOf("connected")]) >= 0;
 }
 
 /** Returns the voters that the reference node is connected to, including that node itself. */

@@ -13,7 +13,7 @@ import { action, blocksDeployment, canCommit, finding, OUTAGES } from "./finding
 import { memberFindings, unreadyFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
 import { type ClusterState, clusterStateOf } from "./cluster_state.ts";
-import { failuresTolerated } from "./tolerance.ts";
+import { dependsOnSilentVoters, failuresTolerated } from "./tolerance.ts";
 import { writabilityFindings } from "./write_findings.ts";
 
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
@@ -63,6 +63,16 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
     failuresTolerated: blockers.length > 0 ? 0 : failuresTolerated(state),
     findings: findings.map((found) => withClusterFlags(found, { tlsFlags, runsSql, isEmbedded })),
   };
+}
+
+/**
+ * Like `assessCluster`, for an observer that confirms the quorum with no read. A paused node keeps
+ * its connections for several election timeouts, so connections alone do not prove a quorum.
+ */
+export function assessWithoutRead(state: ClusterState | null): HealthVerdict {
+  const verdict = assessCluster(state);
+  if (state === null || !dependsOnSilentVoters(state)) return verdict;
+  return { ...verdict, status: "unknown", canWrite: null, failuresTolerated: null };
 }
 
 /** Adds the cluster's flags to a finding's start commands, or omits them for embedded nodes. */

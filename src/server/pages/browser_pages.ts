@@ -56,6 +56,7 @@ type RedactedViewFields = Partial<
 
 const TOKEN_REFUSED = `The access rules do not allow "${TOKEN_NAME}" to read all keys`;
 const RULES_UNKNOWN = "The access rules are unavailable, so changed keys are hidden";
+const NO_QUORUM = "Unavailable without a quorum";
 
 /** The cluster's status must not wait long for the access rules. */
 const RULES_MS = 500;
@@ -160,7 +161,10 @@ export class BrowserPages {
       null
     );
     if (isAllowed) return {};
-    if (isAllowed === null) return { changes: null, refusal: RULES_UNKNOWN };
+    if (isAllowed === null) {
+      const hasNoQuorum = view.health.status === "no_quorum";
+      return { changes: null, refusal: hasNoQuorum ? NO_QUORUM : RULES_UNKNOWN };
+    }
     const refusal = viewer.refusal ?? TOKEN_REFUSED;
     return { changes: null, refusal, takesToken: guard.acceptsToken && !viewer.hasToken };
   }

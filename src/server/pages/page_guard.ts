@@ -59,7 +59,9 @@ export class PageGuard {
     const given = parseAuthorizationToken(authorization);
     if (this.#readToken === null || given === "") return false;
     const token = decodeTrimmed(await this.#readToken());
-    return token.length >= TOKEN_CHARACTERS_MIN && equalsInConstantTime(given, token);
+    // The live page percent-encodes the token, because a header cannot contain every character.
+    const isRight = [token, encodeURI(token)].some((form) => equalsInConstantTime(given, form));
+    return token.length >= TOKEN_CHARACTERS_MIN && isRight;
   }
 }
 
@@ -97,7 +99,7 @@ function decodeTrimmed(bytes: Uint8Array): string {
 
 /** Returns the token of a Bearer or Basic header, or "". */
 function parseAuthorizationToken(authorization: string): string {
-  const [, scheme = "", value = ""] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? [];
+  const [, scheme = "", value = ""] = /^(\w+) +(.+)$/.exec(authorization.trim()) ?? [];
   if (scheme.toLowerCase() === "bearer") return value;
   if (scheme.toLowerCase() !== "basic") return "";
   try {

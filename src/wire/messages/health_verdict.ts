@@ -92,7 +92,7 @@ export type HealthFinding = {
 /** The health of a cluster: whether it accepts writes, and what needs attention. */
 export type HealthVerdict = {
   readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
-  /** Null if no node responded. */
+  /** Null if the status is `unknown`. */
   readonly canWrite: boolean | null;
   /**
    * How many more node failures the cluster tolerates in the worst case before writes stop. Null if

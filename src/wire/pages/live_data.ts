@@ -12,13 +12,18 @@ export interface LiveCell {
   readonly text: string;
   /** The size of the whole value. Present only if `text` is truncated. */
   readonly bytes?: number;
+  /** True if `text` shows some bytes as `\xNN`. */
+  readonly isEscaped?: boolean;
 }
 
 /** One page of a table. */
 export interface LiveRows {
   readonly columns: readonly string[];
   readonly rows: readonly (readonly LiveCell[])[];
-  /** True if more rows follow. To get them, add `rows.length` to the URL parameter `skip`. */
+  /** The number of rows before this page, from the URL parameter `skip`. */
+  readonly skip: number;
+  /** The number of rows on a full page. */
+  readonly limit: number;
   readonly more: boolean;
   readonly notes?: readonly string[];
 }

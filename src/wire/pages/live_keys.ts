@@ -8,7 +8,7 @@ import type { Index } from "../../base/types.ts";
 
 /** A key or a prefix. */
 export interface KeyLink {
-  /** Identifies the exact bytes in a request. */
+  /** Identifies the exact bytes in a request. Up to its last slash, it is the id of a prefix. */
   readonly id: string;
   /** The text to display, which can be only a part of the key. */
   readonly label: string;
@@ -19,8 +19,8 @@ export interface ShownValue {
   /** The size of the whole value. */
   readonly bytes: number;
   readonly isTruncated: boolean;
-  /** True if the value is not valid UTF-8. */
-  readonly isBinary: boolean;
+  /** True if `text` shows some bytes as `\xNN`. */
+  readonly isEscaped: boolean;
 }
 
 /** The response of `/live/keys`: one page of the keys and prefixes directly below a prefix. */
@@ -78,11 +78,10 @@ export interface LiveLockClient {
 export interface LiveLock {
   /** Its id is the prefix of the keys of the holder and the waiters. */
   readonly name: KeyLink;
-  readonly holder: string;
-  /** The fencing token. */
-  readonly token: Index;
+  /** The remaining time of the first holder's lease. */
   readonly expiresInMs: number;
-  /** A semaphore can have several holders. The fields above then describe the first. */
+  /** The smallest limit among the holders. It is 1 unless the lock is a semaphore. */
+  readonly limit: number;
   readonly holders: number;
   readonly waiters: number;
   /** The holders, and then the waiters in order. The end of a long queue is omitted. */

@@ -27,6 +27,8 @@ interface Row {
   readonly alerts: readonly string[];
   /** What the nodes report in `/health`, if the finding is only about the client's view. */
   readonly atNodes?: string;
+  /** The verdict of the live page, if only the read of a command can confirm the quorum. */
+  readonly onPage?: string;
 }
 
 const witness = { ...UNKNOWN_WITNESS, id: 3 };
@@ -98,7 +100,8 @@ const rows: Record<string, Row> = {
     state: { hidden: [1, 3] },
     verdict: "degraded true null unreachable_from_client",
     exits: [4, 0, 4, 4],
-    tone: "warning",
+    onPage: "unknown null null unreachable_from_client",
+    tone: "alarm",
     alerts: ["NodeDown"],
     atNodes: "healthy true 1",
   },
@@ -163,7 +166,8 @@ async function seriesOf(probe: MemberStatus): Promise<Series[]> {
 }
 
 describe("the health verdict", () => {
-  for (const [title, { state, verdict, exits, tone, alerts, atNodes }] of Object.entries(rows)) {
+  for (const [title, row] of Object.entries(rows)) {
+    const { state, verdict, exits, tone, alerts, atNodes, onPage = verdict } = row;
     const probes = survey(state);
 
     it(`is the same in \`raft status\`, \`raft health\`, \`raft doctor\` and \`raft wait\` for ${title}`, async () => {
@@ -194,7 +198,7 @@ describe("the health verdict", () => {
 
     it(`shown on the live web page matches the expected verdict for ${title}`, async () => {
       const view = await liveViewOf(probes);
-      assert.deepEqual([summaryOf(view.health), situationOf(view).tone], [verdict, tone]);
+      assert.deepEqual([summaryOf(view.health), situationOf(view).tone], [onPage, tone]);
     });
 
     // A node probes no other node, so its codes are less specific, and it may miss a fault.

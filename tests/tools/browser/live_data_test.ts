@@ -99,6 +99,21 @@ async function refreshUntil(region: Locator, text: string | RegExp): Promise<voi
   });
 }
 
+/** Opens the second page of the table `orders`, and delays its response. */
+async function assertKeepsGridWhileLoading(page: Page): Promise<void> {
+  const { promise: checked, resolve } = Promise.withResolvers<void>();
+  await page.route(/skip=100/, (route) => checked.then(() => route.continue()), { times: 1 });
+  const rows = panel(page, "Rows of orders");
+  const next = rows.getByRole("button", { name: "Next page" });
+  await next.scrollIntoViewIfNeeded();
+  const box = await next.boundingBox();
+  await next.click();
+  await rows.getByText("Loading…").waitFor();
+  assert.match(await rows.innerText(), /customer 100[^]*Rows 1 to 100/);
+  assert.deepEqual(await next.boundingBox(), box);
+  resolve();
+}
+
 async function assertNeedsTokenAndOption({ origins }: PageCluster, paths: string[]): Promise<void> {
   const refused = paths.map(() => "unauthorized").join(" ");
   assert.equal(await codes(origins[0]!, paths), refused);
@@ -120,10 +135,15 @@ describeInBrowser("the SQL view", (test) => {
     await follow("SQL");
     await panel(page, "Columns").getByText("DEFAULT 0").waitFor();
     await panel(page, "Indexes").getByText("customer, (expression)").waitFor();
-    await page.getByRole("button", { name: "Next page" }).click();
+    await assertKeepsGridWhileLoading(page);
     await page.getByText("customer 150").waitFor();
     assert.equal(await panel(page, "Rows of orders").locator("tbody tr").count(), 50);
     assert.equal(await page.locator(":focus").innerText(), "Next page");
+    await page.reload();
+    await page.getByText("Rows 101 to 150").waitFor();
+    await page.getByRole("button", { name: "Previous page" }).click();
+    await page.getByText("Rows 1 to 100").waitFor();
+    await page.goBack();
     await runScript(cluster, "UPDATE orders SET note = 'edited' WHERE id = 150");
     await refreshUntil(panel(page, "Rows of orders"), "edited");
     await page.getByLabel("Read-only query").fill("SELECT 'unfinished'");
@@ -159,7 +179,7 @@ describeInBrowser("the SQL view", (test) => {
       "9223372036854775807",
       MARKUP,
       "x'00FF'",
-      "a\\x00\\xe2\\x80\\xae",
+      "a\\x00\\xe2\\x80\\xae\nescaped",
     ]);
     assert.equal(await page.locator("main img").count(), 0);
     await assertAccessible(page);

@@ -18,6 +18,8 @@ import { SCREENS, screenshot } from "./kit/screens.ts";
 const TOKEN = "a-token-of-many-characters";
 const MARKUP = `<img src=x onerror="document.title='run'"><script>document.title='run'<\\script>`;
 
+const DATE_AND_TIME = /\d\d\/\d\d\/\d{4}, \d\d:\d\d:\d\d/;
+
 const JSON_VALUE = '{"id":9007199254740993,"2":[],"1":["a, \\"b\\": {c}"]}';
 
 /** Each key's value is "value" followed by its position in this list. */
@@ -174,7 +176,7 @@ describeInBrowser("the key browser", (test) => {
 
       await page.goto(page.url().replace("prefix=hostile%2F", "key=settings/banner"));
       assert.equal(await value.innerText(), MARKUP);
-      await page.getByText(/^2 h \d+ min$/).waitFor();
+      await page.getByText(DATE_AND_TIME).waitFor();
       const history = await page.locator(".history td :is(pre, i)").allInnerTexts();
       assert.deepEqual(history, [MARKUP, "deleted", '{\n  "text": "Closed on Monday"\n}']);
       await check(page, "key");
@@ -212,6 +214,90 @@ describeInBrowser("the key browser", (test) => {
     await page.getByRole("link", { name: "orders/" }).waitFor();
     assert.equal(await page.locator("main:focus").count(), 1);
     await close(/status of 403/);
+  });
+
+  test("accepts a token with any characters, from the form and from a link", async (browser) => {
+    const token = "a+b/c= пароль é 100% sure";
+    // Without a node, an authorized request fails only because no keys can be read.
+    await using monitor = await RaftMonitor.open({ listen: "127.0.0.1:0", token });
+    const link = `http://${monitor.address}/#view=keys`;
+    const { page, close } = await openLink(browser, link);
+    const authorized = page.getByText("Cannot read the keys");
+    await page.getByLabel("Token").fill(token);
+    await page.keyboard.press("Enter");
+    await authorized.waitFor();
+    await page.goto(`${link}&token=wrong`);
+    await page.getByText("This token was rejected").waitFor();
+    await page.goto(`${link}&token=${token}`);
+    await authorized.waitFor();
+    await close(/status of (403|503)/);
+  });
+
+  test("returns to the same position in a list after Back", async (browser) => {
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys&prefix=orders/`);
+    const link = page.getByRole("link", { name: "000080" });
+    await link.scrollIntoViewIfNeeded();
+    const position = await page.evaluate<number>("scrollY");
+    assert.ok(position > 0);
+    await link.click();
+    await page.getByRole("heading", { name: "orders/000080" }).waitFor();
+    await page.goBack();
+    await link.waitFor();
+    assert.equal(await page.evaluate("scrollY"), position);
+    await page.getByRole("link", { name: "Next page" }).click();
+    await page.getByRole("link", { name: "000100" }).waitFor();
+    assert.equal(await page.evaluate("scrollY"), 0);
+    await close();
+  });
+
+  test("leads from the expired link of a long key to the key's list", async (browser) => {
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys&prefix=hostile/`);
+    const long = page.getByRole("link", { name: "xxxx" }).first();
+    // A restarted node knows no digest.
+    const expired = (await long.getAttribute("href"))!.replace(/[0-9a-f]{64}$/, "0".repeat(64));
+    await page.goto(new URL(expired, page.url()).href);
+    await page.getByRole("alert").getByText("has expired").waitFor();
+    await page.getByRole("link", { name: "Open the list" }).click();
+    await long.waitFor();
+    await close(/status of 400/);
+  });
+
+  test("shows expiry as a clock time, which stays true while the view is open", async (browser) => {
+    const { store } = await (served ??= serve());
+    const lock = await acquireLock(store, "zone/leased", { ttlMs: 600_000 });
+    const { page, close } = await open(browser, `token=${TOKEN}&view=locks&prefix=zone/leased`);
+    assert.match(await page.locator(".queue").innerText(), DATE_AND_TIME);
+    await page.getByRole("link", { name: "zone/leased" }).click();
+    await page.locator(".level a").click();
+    const facts = await page.locator(".facts").innerText();
+    assert.match(facts, DATE_AND_TIME);
+    assert.doesNotMatch(facts, /\d min/);
+    await close();
+    await lock.release();
+  });
+
+  test("shows the limit of a semaphore", async (browser) => {
+    const { store } = await (served ??= serve());
+    const lock = await acquireLock(store, "zone/pool", { limit: 3, ttlMs: 600_000 });
+    const { page, close } = await open(browser, `token=${TOKEN}&view=locks&prefix=zone/`);
+    await page.getByRole("row", { name: "zone/pool" }).getByText("semaphore, limit 3").waitFor();
+    assert.equal(await page.getByText("semaphore").count(), 1);
+    await close();
+    await lock.release();
+  });
+
+  test("marks escaped bytes, and keeps the joiners of a word", async (browser) => {
+    const { store } = await (served ??= serve());
+    const word = "می\u200cخواهم";
+    for (const value of ["\\x00", "\0"]) await store.put(`zone/${word}`, value);
+    const { page, close } = await open(browser, `token=${TOKEN}&view=keys&key=zone/${word}`);
+    assert.equal(await page.locator("h2.name").textContent(), `zone/${word}`);
+    const [byte, text] = await page.locator(".history td").allInnerTexts();
+    assert.match(byte!, /^\\x00\s+Bytes that are not text/);
+    assert.doesNotMatch(text!, /Bytes/);
+    await page.getByRole("link", { name: "Overview" }).click();
+    await page.getByRole("region", { name: "Changed keys" }).getByText("\\x00 (escaped)").waitFor();
+    await close();
   });
 
   test("reads again on Find, and keeps the focus, the input and the position", async (browser) => {

@@ -2,8 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
 import { KeyValueClient, KeyValueStore } from "../../../mod.ts";
+import { ClusterWatcher } from "../../../src/server/pages/feeds/cluster_watcher.ts";
 import type { LiveView } from "../../../src/wire/pages/live_view.ts";
 import { figuresOf } from "../../../src/tools/browser/live/figures.ts";
+import { situationOf } from "../../../src/tools/browser/live/situation.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import {
@@ -109,7 +112,47 @@ async function assertOnScreen(page: Page, part: Locator): Promise<void> {
 const styleOf = (page: Page, selector: string, property: string): Promise<string> =>
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
+/** Pauses two of three simulated nodes. Returns the third node's views, from then until no quorum. */
+async function viewsBesidePausedMajority(role: "leader" | "follower"): Promise<LiveView[]> {
+  const world = new ClusterWorld(1, { nodeCount: 3 });
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
+  const { leader } = world.cluster;
+  const server = role === "leader" ? leader! : world.others(leader)[0]!;
+  const { id, running, machine } = server;
+  const { clock } = machine.runtime!;
+  const watcher = new ClusterWatcher({ client: running!.raft.client, clock, servedBy: id });
+  const views = [await world.settle(watcher.view(false))];
+  for (const node of world.others(server)) node.machine.runtime!.process.pause();
+  while (!views.at(-1)!.health.findings.some(({ code }) => code === "no_quorum")) {
+    assert.ok(views.length < 200, "the quorum is not reported as lost");
+    views.push(await world.settle(watcher.view(false, views.at(-1)!.look)));
+  }
+  return views.filter(({ members }) => members.filter(({ status }) => status).length === 1);
+}
+
 describeInBrowser("the overview", (test) => {
+  for (const role of ["leader", "follower"] as const) {
+    test(`claims no quorum on a ${role} if the other voters hang`, async (browser) => {
+      const views = await viewsBesidePausedMajority(role);
+      const headlines = [...new Set(views.map((view) => situationOf(view).headline))];
+      assert.deepEqual(headlines, [
+        "Unknown: no majority responds",
+        "No quorum: writes are unavailable",
+      ]);
+      assert.ok(views.every(({ health }) => health.canWrite !== true));
+
+      const load = { intervalMs: 10_000, samples: [] };
+      const answers = (path: string) => path === "/live" ? views[0] : load;
+      const { page, close } = await openPage(browser, "live", { answers });
+      await page.getByRole("heading", { level: 1, name: "Unknown" }).waitFor();
+      await screenshot(page, "unknown");
+      const text = await page.locator("main").innerText();
+      assert.match(text, /1 of 3 voters working[^]*paused/);
+      assert.doesNotMatch(text, /Writes are available|run the command/);
+      await close();
+    });
+  }
+
   test("states nothing false while the nodes of a real cluster restart", async (browser) => {
     await using cluster = await PageCluster.start(() => new KeyValueStore());
     await new KeyValueClient(cluster.nodes[0]!).put("color", "blue");
@@ -143,6 +186,9 @@ describeInBrowser("the overview", (test) => {
     await cluster.startNode(0);
     await headline("No quorum");
     assert.equal(await size.locator("b").innerText(), "Unknown");
+    const changes = page.getByRole("region", { name: "Changed keys" });
+    await changes.getByText("Unavailable without a quorum").waitFor();
+    assert.doesNotMatch(await changes.innerText(), /authorization/);
     await screenshot(page, "no_quorum");
 
     await page.getByRole("link", { name: "Keys", exact: true }).click();

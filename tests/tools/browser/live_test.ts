@@ -120,6 +120,24 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
+  test("shows no votes of an earlier election while a node requests pre-votes", async (browser) => {
+    const cluster = new MockCluster();
+    // Node 2 has stepped down, so all nodes still have their votes and entries of its term.
+    const members = cluster.view().members.map(({ status, ...member }) => ({
+      ...member,
+      status: {
+        ...status!,
+        leaderId: 0,
+        role: member.id === 2 ? "candidate" : "follower",
+      } as const,
+    }));
+    cluster.extra = { members };
+    const { page, close } = await openLive(browser, cluster);
+    await page.getByRole("button", { name: "Node 2: candidate" }).waitFor();
+    assert.equal(await page.locator(".votes .given, .ballot").count(), 0);
+    await close();
+  });
+
   test("shows both sides of a partition, and a loss of quorum", async (browser) => {
     const cluster = new MockCluster({ members: 5, leader: 2 });
     const { page, close } = await openLive(browser, cluster);
@@ -186,7 +204,7 @@ describeInBrowser("the live page", (test) => {
       fragment: "",
       answers(path, headers) {
         if (path !== "/live") return cluster.respond(path);
-        if (headers["raft-token"] === "open sesame") return cluster.view();
+        if (headers["raft-token"] === "open%20sesame") return cluster.view();
         const refusal = "This page requires the token from --http-token";
         return { ...cluster.view(), events: null, changes: null, refusal, takesToken: true };
       },

@@ -15,6 +15,11 @@ export const CELL_BYTES = 4096;
  */
 export function textCell(value: string | number | null, bytesMax = CELL_BYTES): LiveCell {
   if (typeof value === "number") return { type: "number", text: String(value) };
-  const { text, bytes, isTruncated } = shownValue(new TextEncoder().encode(value ?? ""), bytesMax);
-  return { type: "text", text, ...(isTruncated && { bytes }) };
+  return encodedTextCell(new TextEncoder().encode(value ?? ""), bytesMax);
+}
+
+/** Like `textCell`, for UTF-8 that may be invalid. */
+export function encodedTextCell(value: Uint8Array, bytesMax: number): LiveCell {
+  const { text, bytes, isTruncated, isEscaped } = shownValue(value, bytesMax);
+  return { type: "text", text, ...(isTruncated && { bytes }), ...(isEscaped && { isEscaped }) };
 }

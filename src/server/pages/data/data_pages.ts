@@ -240,7 +240,7 @@ async function listPeriods(backups: NodeBackups, skip: number): Promise<LiveRows
     [from.time, to.time, from.index, to.index].map((value) => textCell(value))
   );
   const columns = ["From", "To", "First index", "Last index"];
-  return { columns, rows, more: periods.length > skip + PAGE_ROWS };
+  return { columns, rows, skip, limit: PAGE_ROWS, more: periods.length > skip + PAGE_ROWS };
 }
 
 function parseSkip(text: string): number {

@@ -54,12 +54,14 @@ export async function listStatements(
     .filter(({ address, ageMs }) => address !== PAGE_ADDRESS || ageMs >= OWN_READ_MS);
   const holder = onLeader.items.find(({ lock }) => lock === "write");
   return {
-    columns: ["Id", "Statement", "State", "Lock", "Age", "Client", "Address", "Node"],
+    columns: ["Id", "Statement", "State", "Lock", "Age when read", "Client", "Address", "Node"],
     rows: all.slice(skip, skip + PAGE_ROWS).map((item) => {
       const { id, statement, state, lock, ageMs, client, address, node } = item;
       return [id, statement, state, lock, formatDuration(ageMs), client, address, node]
         .map((value) => textCell(value));
     }),
+    skip,
+    limit: PAGE_ROWS,
     more: all.length > skip + PAGE_ROWS,
     notes: [holder ? `Request ${holder.id} holds the write lock.` : "The write lock is free."],
   };
@@ -71,6 +73,8 @@ export async function listWorkRows(operate: Operate, skip: number): Promise<Live
   return {
     columns: ["Name", "Kind", "State", "Error", "Attempts", "Due", "Id", "Key", "Input"],
     rows: page.items.map(workRow),
+    skip,
+    limit: PAGE_ROWS,
     more: skip + page.items.length < page.total,
     notes: workNotes(page),
   };

@@ -14,9 +14,9 @@ import type { LiveCell, LiveRows, LiveTables } from "../../../wire/pages/live_da
 import { encodeStaleCall } from "../../../wire/messages/stale_call.ts";
 import { decodeFailure, FAILURE_STATUS } from "../../../stores/sql/protocol/sql_call.ts";
 import { findStatement } from "../../../stores/sql/text/tokenizer.ts";
-import { keyText, shownValue } from "../keys/key_names.ts";
+import { keyText } from "../keys/key_names.ts";
 import { ONLY_QUERIES } from "../page_advice.ts";
-import { CELL_BYTES, PAGE_ROWS, textCell } from "./cells.ts";
+import { CELL_BYTES, encodedTextCell, PAGE_ROWS, textCell } from "./cells.ts";
 
 export type Send = (request: Uint8Array) => Promise<Uint8Array>;
 
@@ -97,13 +97,13 @@ export async function readRows(send: Send, text: string, skip: number): Promise<
   if (CANNOT_BE_SUBQUERY.test(sql)) {
     const all = await select(send, sql);
     const rows = all.slice(skip, skip + limit).map((row) => row.map(plainCell));
-    return { columns, rows, more: all.length > skip + limit };
+    return { columns, rows, skip, limit, more: all.length > skip + limit };
   }
   const bytesMax = Math.min(CELL_BYTES, Math.floor(PAGE_BYTES / limit / columns.length));
   const page = { columnCount: columns.length, skip, limit, bytesMax };
   const found = await select(send, pageQuery(sql, page));
   const rows = found.slice(0, limit).map((row) => row.map((value) => unpack(value, bytesMax)));
-  return { columns, rows, more: found.length > limit };
+  return { columns, rows, skip, limit, more: found.length > limit };
 }
 
 interface Page {
@@ -139,17 +139,13 @@ function pack(name: string, bytesMax: number): string {
   return `iif(${type} IN ('text', 'blob'), ${packed}, ${name})`;
 }
 
-function decodeHex(hex: string): Uint8Array {
-  return new Uint8Array(hex.length / 2).map((_, at) => parseInt(hex.slice(2 * at, 2 * at + 2), 16));
-}
-
 function unpack(packed: Value, bytesMax: number): LiveCell {
   // `pack` turns both texts and BLOBs into text, so any other value is a number or NULL.
   if (packed.type !== "text") return plainCell(packed);
   const [type, letter = "", size, hex = ""] = String(packed.value).split(" ");
   const truncation = Number(size) > bytesMax && { bytes: Number(size) };
   if (type === "blob") return { type, text: `x'${hex.slice(0, 2 * bytesMax)}'`, ...truncation };
-  const head = decodeHex(hex);
+  const head = Uint8Array.fromHex(hex);
   const utf16 = UTF16_BY_LETTER[letter];
   if (utf16 !== undefined) {
     // With `stream`, the decoder omits a character that the truncation has split.
@@ -157,7 +153,7 @@ function unpack(packed: Value, bytesMax: number): LiveCell {
     // `textCell` counts bytes of UTF-8, in which the same text can be longer.
     return { ...textCell(text, 2 * bytesMax), ...truncation };
   }
-  return { type: "text", text: shownValue(head, bytesMax).text, ...truncation };
+  return { ...encodedTextCell(head, bytesMax), ...truncation };
 }
 
 /**

@@ -14,7 +14,7 @@
 import { alarmMessages } from "../../../client/administration/cluster_alarms.ts";
 import type { ProbeFailure } from "../../../client/pending/probe_failure.ts";
 import { clusterStateOf, type MemberProbeResult } from "../../../client/health/cluster_state.ts";
-import { assessCluster } from "../../../client/health/verdict.ts";
+import { assessWithoutRead } from "../../../client/health/verdict.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
@@ -310,7 +310,7 @@ export class ClusterWatcher {
       })).sort((a, b) => a.id - b.id),
       ...(witness && { witness }),
       ...(backup && { backup }),
-      health: assessCluster(state),
+      health: assessWithoutRead(state),
       leaderId: state?.leaderId ?? null,
       alarms: [...alarmMessages(statuses), ...alarms],
       notes: statuses.flatMap((status) =>

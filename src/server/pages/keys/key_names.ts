@@ -8,13 +8,15 @@
  */
 import { joinBytes } from "../../../base/bytes.ts";
 import { InvalidRequestError } from "../../../base/errors.ts";
-import { escapeBytes, toText, unescapeBytes } from "../../../base/text/escaped_text.ts";
+import { escapeBytes, unescapeBytes } from "../../../base/text/escaped_text.ts";
 import { Sha256 } from "../../../base/crypto/sha256.ts";
 import type { KeyLink, ShownValue } from "../../../wire/pages/live_keys.ts";
 
-/** A request must have space for two escaped names. A longer name gets a digest as its id. */
+/** A request must have space for two escaped names. The id of a longer name has a digest. */
 const SPELLED_BYTES_MAX = 256;
-const DIGEST_MARK = "\\#";
+
+/** Such an id spells the first levels of the name, and continues with `\#` and the digest. */
+const DIGEST_ID = /(^|\/)\\#/;
 
 /** The total size of the long names that are remembered by their digest. */
 const REMEMBERED_BYTES_MAX = 8 * 1024 * 1024;
@@ -23,10 +25,11 @@ const TRAIL_LEVELS_MAX = 8;
 const SLASH = 0x2f;
 
 /**
- * Backslashes, invisible characters, and spaces at either end of a level. The group matches a whole
- * emoji, whose invisible characters select its picture and are therefore not escaped.
+ * Backslashes, invisible characters, and spaces at either end of a level. The group matches what
+ * is not escaped: a whole emoji, and a joiner in a non-Latin word, which selects a letter's shape.
  */
-const ESCAPED_IN_KEYS = /(\p{RGI_Emoji})|[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gv;
+const ESCAPED_IN_KEYS =
+  /(\p{RGI_Emoji}|(?<=[[\p{L}\p{M}]--\p{sc=Latin}--\p{DI}])\p{Join_C})|[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gv;
 
 /** Invalid bytes, and characters that are not text or that reorder it. Line breaks are kept. */
 const ESCAPED_IN_VALUES = /(?![\n\t])[\p{Cc}\p{Cs}\p{Bidi_Control}]/gu;
@@ -42,7 +45,7 @@ function hexEscape(character: string): string {
 export function keyText(key: Uint8Array): string {
   return escapeBytes(key).replace(
     ESCAPED_IN_KEYS,
-    (match: string, emoji?: string) => emoji ?? (match === "\\" ? "\\\\" : hexEscape(match)),
+    (match: string, kept?: string) => kept ?? (match === "\\" ? "\\\\" : hexEscape(match)),
   );
 }
 
@@ -77,18 +80,16 @@ function truncateUtf8(bytes: Uint8Array, bytesMax: number): Uint8Array {
 /** Escapes a value for display, and truncates it after `bytesMax` bytes. */
 export function shownValue(value: Uint8Array, bytesMax: number): ShownValue {
   const head = truncateUtf8(value, bytesMax);
-  return {
-    text: escapeBytes(head).replace(ESCAPED_IN_VALUES, hexEscape),
-    bytes: value.length,
-    isTruncated: head.length < value.length,
-    isBinary: toText(head) === null,
-  };
+  const raw = escapeBytes(head);
+  const text = raw.replace(ESCAPED_IN_VALUES, hexEscape);
+  const isTruncated = head.length < value.length;
+  return { text, bytes: value.length, isTruncated, isEscaped: text !== raw };
 }
 
-/** Formats at most `bytesMax` bytes of a value, followed by an ellipsis if the value is longer. */
+/** Formats at most `bytesMax` bytes of a value, and marks a truncation and escaped bytes. */
 export function valueLabel(value: Uint8Array, bytesMax: number): string {
-  const { text, isTruncated } = shownValue(value, bytesMax);
-  return isTruncated ? `${text}…` : text;
+  const { text, isTruncated, isEscaped } = shownValue(value, bytesMax);
+  return `${text}${isTruncated ? "…" : ""}${isEscaped ? " (escaped)" : ""}`;
 }
 
 export class KeyNames {
@@ -119,18 +120,17 @@ export class KeyNames {
 
   /** @throws {InvalidRequestError} If the id is malformed or no longer remembered. */
   keyForId(id: string): Uint8Array {
-    if (!id.startsWith(DIGEST_MARK)) return parseKeyText(id);
+    if (!DIGEST_ID.test(id)) return parseKeyText(id);
     const key = this.#keysByDigest.get(id);
     if (key !== undefined) return key;
-    throw new InvalidRequestError(
-      "This link to a long key has expired: open it from the list again",
-    );
+    throw new InvalidRequestError("This link to a long key has expired");
   }
 
   #cacheKeyByDigest(key: Uint8Array): string {
     const sum = new Sha256();
     sum.update(key);
-    const id = DIGEST_MARK + sum.digest();
+    const levels = key.subarray(0, lastSegmentStart(key.subarray(0, SPELLED_BYTES_MAX)));
+    const id = `${keyText(levels)}\\#${sum.digest()}`;
     if (!this.#keysByDigest.delete(id)) this.#cachedKeyBytes += key.length;
     this.#keysByDigest.set(id, key.slice());
     for (const [oldest, { length }] of this.#keysByDigest) {

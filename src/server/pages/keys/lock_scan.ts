@@ -112,18 +112,18 @@ async function addToLockQueue(
   queue.entries.push(entry);
 }
 
-/** Reads the limits of the entries, oldest first, until one of them has to wait. */
-async function readHolderCount(
+/** Returns the limit of each holder. Reads the entries, oldest first, until one has to wait. */
+async function readHolderLimits(
   { store, options }: LockScanner,
   entries: readonly KvEntry[],
-): Promise<number> {
+): Promise<number[]> {
   const queue: { readonly limit: number }[] = [];
   for (const { key, createRevision } of entries) {
     const item = await readLimitKey(store, joinBytes([key, encoder.encode(LIMIT_SUFFIX)]), options);
     queue.push({ limit: limitOfEntry(createRevision, item) });
     if (countHolders(queue) < queue.length) break;
   }
-  return countHolders(queue);
+  return queue.slice(0, countHolders(queue)).map(({ limit }) => limit);
 }
 
 /** Returns null if the first holder has released the lock since the scan. */
@@ -132,18 +132,16 @@ async function readLiveLock(
   { prefix, entries }: LockQueueSummary,
 ): Promise<LiveLock | null> {
   const queue = entries.toSorted((one, other) => one.createRevision - other.createRevision);
-  const holder = queue[0]!;
-  const holders = queue.length === 1 ? 1 : await readHolderCount(scanner, queue);
+  const limits = await readHolderLimits(scanner, queue);
+  const holders = limits.length;
   const items = await Promise.all(
     queue.slice(0, CLIENTS_MAX).map(({ key }) => scanner.store.getItem(key, scanner.options)),
   );
-  const item = items[0] ?? null;
-  const lease = item && await readLease(scanner, holder.leaseId);
-  return item && lease && {
+  const lease = items[0] ? await readLease(scanner, queue[0]!.leaseId) : null;
+  return lease && {
     name: scanner.names.linkTo(prefix, prefix.length > 1 ? prefix.subarray(0, -1) : prefix),
-    holder: holderText(item.value),
-    token: holder.createRevision,
     expiresInMs: lease.remainingMs,
+    limit: Math.min(...limits),
     holders,
     waiters: queue.length - holders,
     queue: items.flatMap((item, at) => item === null ? [] : lockClient(item, at < holders)),

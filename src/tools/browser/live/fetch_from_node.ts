@@ -4,15 +4,12 @@
  * @module
  */
 
-/**
- * The tokens that fit into a header. With any other token, `fetch` would throw or the server would
- * reject the whole request, and the node would appear to be down.
- */
-const SENDABLE_TOKEN = /^[\x20-\x7e\xa0-\xff]{1,4096}$/;
+/** The server would reject a request with a longer header, and would appear to be down. */
+const TOKEN_LENGTH_MAX = 4096;
 
 /**
  * Fetches a URL with the access token, bypassing the cache. `address` is absolute or relative to
- * the page. `token` is "" if there is none. A token that cannot be sent is omitted, so the server
+ * the page. `token` is "" if there is none. A token that is too long is omitted, so the server
  * responds as it does to a wrong one.
  */
 export function fetchFromNode(
@@ -21,7 +18,9 @@ export function fetchFromNode(
 ): Promise<Response> {
   // `fetch` rejects a relative URL if the page was opened as `https://user:password@host/`.
   const url = new URL(address, location.origin + location.pathname);
+  const encoded = encodeURI(token.toWellFormed());
+  const isSent = token !== "" && encoded.length <= TOKEN_LENGTH_MAX;
   // The browser needs the header `Authorization` for the proxy's password.
-  const headers = SENDABLE_TOKEN.test(token) ? { "raft-token": token } : {};
+  const headers = isSent ? { "raft-token": encoded } : {};
   return fetch(url, { signal, cache: "no-store", headers });
 }

@@ -28,7 +28,8 @@ export const PageContext: Context<SharedState> = createContext<SharedState>({
 export function useSharedState(view: LiveView, isUnreachable: boolean): SharedState {
   const { command, health } = view;
   const [refreshes, setRefreshes] = useState(0);
-  const leaderId = isUnreachable || health.status === "no_quorum" ? null : view.leaderId;
+  const hasQuorum = health.status === "healthy" || health.status === "degraded";
+  const leaderId = isUnreachable || !hasQuorum ? null : view.leaderId;
   const seen = useRef({ leaderId, recoveries: 0 }).current;
   if (leaderId !== null && leaderId !== seen.leaderId) seen.recoveries += 1;
   seen.leaderId = leaderId;

@@ -21,6 +21,11 @@ export function formatDuration(durationMs: number): string {
   return parts.join(" ");
 }
 
+/** Formats the date and time after a delay. Unlike a duration, it stays true on an open page. */
+export function formatTimeIn(delayMs: number): string {
+  return new Date(Date.now() + delayMs).toLocaleString("en-GB");
+}
+
 /** Formats a size, such as "512 B" or "1.5 MiB". */
 export function formatSize(bytes: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];

@@ -15,6 +15,8 @@ export interface Route {
   /** The revision before which the history of the key starts. */
   readonly before: string;
   readonly table: string;
+  /** The number of rows before the displayed page of the view's main table. */
+  readonly skip: string;
 }
 
 export function useRoute(): Route {
@@ -41,5 +43,6 @@ function readRoute(): Route {
     key: field("key"),
     before: field("before"),
     table: field("table"),
+    skip: field("skip"),
   };
 }

@@ -10,8 +10,7 @@ import type {
   HealthFinding,
 } from "../../../wire/messages/health_verdict.ts";
 import type { LiveMember, LiveView } from "../../../wire/pages/live_view.ts";
-import { capitalize } from "../../incident/report/wording.ts";
-import { formatNodeIds } from "../parts/sentences.ts";
+import { capitalize, nodesText } from "../../incident/report/wording.ts";
 import { shellQuote } from "../../../base/text/shell_quote.ts";
 import { credentialFlags, startFlagsText } from "../../../base/advice/tls_advice.ts";
 
@@ -50,19 +49,20 @@ const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witnes
 /** Summarizes the cluster's health and lists its problems. */
 export function situationOf(view: LiveView): ClusterSituation {
   if (isForming(view)) return formingSituation(view);
-  const problems = view.health.findings
-    .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
-    .map((finding) => findingToProblem(finding, view));
+  const problems = view.health.findings.filter(isProblem).map((one) => findingToProblem(one, view));
   return { ...summarizeHealth(view), problems };
+}
+
+function isProblem({ code, severity }: HealthFinding): boolean {
+  return severity !== "info" && !IN_HEADLINE.includes(code);
 }
 
 /** Returns the notes and informational findings that are not already listed as problems. */
 export function otherNotes({ notes, health }: LiveView): string[] {
-  const messagesOf = (isInfo: boolean): string[] =>
-    health.findings.filter(({ severity }) => (severity === "info") === isInfo)
-      .map(({ message }) => message);
-  const problems = health.status === "unknown" ? [] : messagesOf(false);
-  return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !problems.includes(note));
+  const infos = health.findings.filter(({ severity }) => severity === "info");
+  const all = new Set([...notes, ...infos.map(({ message }) => message)]);
+  for (const { message } of health.findings.filter(isProblem)) all.delete(message);
+  return [...all];
 }
 
 /**
@@ -111,7 +111,7 @@ function formingSituation({ members }: LiveView): ClusterSituation {
   const absent = members.filter(({ status }) => status === null);
   const missing = absent.length === 0
     ? ""
-    : ` Waiting for ${formatNodeIds(absent.map(({ id }) => id))}.`;
+    : ` Waiting for ${nodesText(absent.map(({ id }) => id))}.`;
   return {
     tone: "waiting",
     headline: "No cluster yet",
@@ -155,9 +155,13 @@ function summarizeHealth(view: LiveView): Summary {
     const impact = "This page shows the cluster while the node runs. Other nodes may be available.";
     return { tone: "waiting", headline, impact };
   }
-  if (health.status === "unknown") {
+  if (has("no_response")) {
     const impact = "The server of this page cannot reach any node.";
     return { tone: "alarm", headline: "No node responds", impact };
+  }
+  if (health.status === "unknown") {
+    const impact = "Too few voters respond to the server of this page. Writes may be unavailable.";
+    return { tone: "alarm", headline: "Unknown: no majority responds", impact };
   }
   if (members.length === 0) {
     const impact = "The nodes have not formed a cluster yet.";
@@ -231,11 +235,11 @@ function problemText({ health: { findings }, witness }: LiveView): string {
   if (nodesWith("one_copy").length > 0) return "the data has only one copy";
   if (findings[0]!.severity === "critical") return "there is an alarm";
   for (const [codes, one, several] of PREDICATES) {
-    const nodes = nodesWith(...codes).sort((a, b) => a - b);
+    const nodes = nodesWith(...codes);
     if (nodes.length === 0) continue;
     if (nodes.length > NAMED_MAX) return `${nodes.length} nodes ${several}`;
-    if (nodes.length > 1) return `${formatNodeIds(nodes)} ${several}`;
-    return `${nodes[0] === witness?.id ? "the witness" : formatNodeIds(nodes)} ${one}`;
+    if (nodes.length > 1) return `${nodesText(nodes)} ${several}`;
+    return `${nodes[0] === witness?.id ? "the witness" : nodesText(nodes)} ${one}`;
   }
   return nodesWith("witness_active").length > 0
     ? "the witness is active"
@@ -248,11 +252,13 @@ const DEV_REMEDY: Remedy = { text: "See the output of raft dev in its terminal",
 function findingToProblem(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
   const named = extractCommands(message).map((command) => ({ text: "", command }));
+  // The user of a command can choose its host and its credentials, but a viewer cannot.
+  const possible = actions.filter((action) => action.code !== "check_client_access");
   const remedies = view.command === "demo"
     ? demoRemedies(finding)
     : view.command === "dev"
     ? [DEV_REMEDY]
-    : [...named, ...actions.map((action) => actionToRemedy(action, view))];
+    : [...named, ...possible.map((action) => actionToRemedy(action, view))];
   // One node can have several findings with the same code, so the key includes the message.
   return { key: `${code} ${nodes.join()} ${message}`, description: capitalize(message), remedies };
 }

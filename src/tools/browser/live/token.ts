@@ -22,9 +22,10 @@ export function useToken(): [string, (token: string) => void] {
 }
 
 function takeFromUrl(): string | null {
-  const fields = new URLSearchParams(location.hash.slice(1));
-  const token = fields.get("token");
+  // Users paste the token into the link, so its plus signs are not encoded spaces.
+  const token = new URLSearchParams(location.hash.slice(1).replaceAll("+", "%2B")).get("token");
   if (token === null) return null;
+  const fields = new URLSearchParams(location.hash.slice(1));
   fields.delete("token");
   history.replaceState(null, "", `#${fields}`);
   return token;

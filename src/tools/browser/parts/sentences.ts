@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { joinWithAnd } from "../../incident/report/wording.ts";
 import {
   type DrawnNode,
   type DrawnRole,
@@ -53,11 +52,6 @@ export function nodeSentence(node: DrawnNode): string {
     votedFor === null || role === "unreachable" ? "" : voted,
     note === last || note === label ? "" : note,
   ].filter((part) => part !== "").join(", ");
-}
-
-/** Formats node ids as "node 1" or "nodes 1 and 2". */
-export function formatNodeIds(ids: readonly number[]): string {
-  return `${ids.length === 1 ? "node" : "nodes"} ${joinWithAnd(ids)}`;
 }
 
 /** Describes the leader and any network partition in words. */

@@ -45,6 +45,12 @@ describe("the names of keys", () => {
     ]);
   });
 
+  it("keep a joiner only in a word whose script needs it", () => {
+    const words = ["می\u200cخواهم", "क्\u200dष"];
+    assert.deepEqual(words.map((word) => keyText(bytesOf(word))), words);
+    assert.equal(keyText(bytesOf("a\u200cb/\u200c")), "a\\xe2\\x80\\x8cb/\\xe2\\x80\\x8c");
+  });
+
   it("reject a malformed escape, and a long name that is no longer remembered", () => {
     assert.throws(() => parseKeyText("a\\x4"), InvalidRequestError);
     const names = new KeyNames();
@@ -66,9 +72,9 @@ describe("the names of keys", () => {
 
 describe("shownValue", () => {
   it("truncates between characters, and escapes what is not text", () => {
-    const text = { text: "a\n", bytes: 6, isTruncated: true, isBinary: false };
+    const text = { text: "a\n", bytes: 6, isTruncated: true, isEscaped: false };
     assert.deepEqual(shownValue(bytesOf("a\n😀"), 5), text);
-    const binary = { text: "\\xff\\x00a", bytes: 3, isTruncated: false, isBinary: true };
+    const binary = { text: "\\xff\\x00a", bytes: 3, isTruncated: false, isEscaped: true };
     assert.deepEqual(shownValue(Uint8Array.of(255, 0, 97), 5), binary);
   });
 });

@@ -219,9 +219,12 @@ describe("the key browser", () => {
     await world.settle(world.store.put("other.once", "not a record"));
     await world.settle(world.store.put(".once".padStart(KEY_BYTES_MAX, "x"), running));
     const { locks, jobs, isComplete } = await world.get<LiveLocks>("/live/locks");
-    assert.deepEqual(locks.map((one) => [one.name.label, one.holder, one.token, one.waiters]), [
-      ["cron/a", "first", token, 1],
-    ]);
+    assert.deepEqual(
+      locks.map((
+        { name, queue, waiters },
+      ) => [name.label, queue[0]!.name, queue[0]!.token, waiters]),
+      [["cron/a", "first", token, 1]],
+    );
     assert.deepEqual(jobs.map(({ name, state }) => [name.label, state]), [
       ["cron/a", "running"],
       ["cron/b", "interrupted"],
@@ -238,7 +241,7 @@ describe("the key browser", () => {
     await world.settle(acquireLock(world.store, "roll", options));
     await world.queue("roll", "third");
     const { locks } = await world.get<LiveLocks>("/live/locks");
-    assert.deepEqual(locks.map(({ holders, waiters }) => [holders, waiters]), [[2, 1]]);
+    assert.deepEqual(locks.map((one) => [one.holders, one.waiters, one.limit]), [[2, 1, 2]]);
   });
 
   it("reports bad input, too many requests and a lost quorum", async () => {

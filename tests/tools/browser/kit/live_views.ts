@@ -7,7 +7,7 @@ import {
   clusterStateOf,
   type MemberProbeResult,
 } from "../../../../src/client/health/cluster_state.ts";
-import { assessCluster } from "../../../../src/client/health/verdict.ts";
+import { assessWithoutRead } from "../../../../src/client/health/verdict.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import type {
   LiveEvent,
@@ -109,7 +109,7 @@ export class MockCluster {
       ...this.extra,
     };
     const state = clusterStateOf(view.members.map((member) => probeOf(member, view)));
-    return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
+    return { ...view, health: assessWithoutRead(state), leaderId: state?.leaderId ?? null };
   }
 
   /** A full hour, with an outage of two minutes in the middle. */

@@ -12,6 +12,7 @@ import { Failure, type KeysProps, LoadStatus, useDocument } from "../keys/loaded
 import { Name } from "../keys/navigation.tsx";
 import { formatSize } from "../quantities.ts";
 import { useRemembered } from "../remembered.ts";
+import { linkTo, type Route } from "../route.ts";
 import "./data.css";
 
 export interface DataProps extends KeysProps {
@@ -27,6 +28,8 @@ interface RowsPanelProps {
   readonly sql?: string;
   /** Present for a query that the user ran. It identifies the run, which Refresh does not repeat. */
   readonly run?: number;
+  /** Present for the main table of a view, whose page is part of the URL. */
+  readonly route?: Route;
   readonly emptyText: string;
   readonly children?: ComponentChildren;
 }
@@ -35,55 +38,46 @@ interface RowsPanelProps {
 const PREVIEW = /^.{0,60}/u;
 
 export function RowsPanel(props: RowsPanelProps): JSX.Element {
-  const { title, token, path, sql = "", run, emptyText, children } = props;
-  // The offset of the first row of each page up to the current one. The server chooses the size of
-  // each page, so "Previous page" cannot compute its offset, and takes it from this stack.
-  const [pageStarts, setPageStarts] = useRemembered(JSON.stringify([path, sql, run]), [0]);
-  const skip = pageStarts.at(-1)!;
-  const loaded = useDocument<LiveRows>(
-    `${path}?${new URLSearchParams({ sql, skip: `${skip}` })}`,
-    token,
-    { isRefreshed: run === undefined },
-  );
+  const { title, token, path, sql = "", run, route, emptyText, children } = props;
+  const [remembered, remember] = useRemembered(JSON.stringify([path, sql, run]), 0);
+  const loaded = useDocument<LiveRows>(`${path}?${new URLSearchParams({ sql })}`, token, {
+    isRefreshed: run === undefined,
+    page: `&skip=${route ? Number(route.skip) : remembered}`,
+  });
+  const goTo = (skip: number, method: "assign" | "replace" = "assign"): void =>
+    route ? location[method](linkTo({ ...route, skip: `${skip || ""}` })) : remember(skip);
   // `document` is the server's response. It is null until it arrives, and after a failure.
   const { document, failure } = loaded;
+  const { skip = 0, limit = 0, rows = [], more = false } = document ?? {};
   // The web page renders several times per second, and a table can have thousands of cells. The
   // grid is therefore built only once for each response (`document`).
-  const grid = useMemo(() => document && <Grid title={title} {...document} />, [document]);
-  const end = skip + (document?.rows.length ?? 0);
-  const goBack = (): void => setPageStarts(pageStarts.slice(0, -1));
+  const grid = useMemo(() => document && <Grid key={skip} title={title} {...document} />, [
+    document,
+  ]);
   // If rows were deleted, this page may be past the end although earlier pages still have rows.
-  const isPastEnd = skip > 0 && loaded.atMs !== null && document?.rows.length === 0;
+  const isPastEnd = skip > 0 && rows.length === 0;
   useEffect(() => {
-    if (isPastEnd) goBack();
-  }, [isPastEnd, skip]);
+    if (isPastEnd) goTo(0, "replace");
+  }, [isPastEnd, document]);
   return (
-    <Panel
-      title={title}
-      actions={<LoadStatus {...loaded} />}
-    >
+    <Panel title={title} actions={<LoadStatus {...loaded} />}>
       {failure && <Failure {...failure} />}
       {document?.notes?.map((note) => <p key={note}>{note}</p>)}
-      {end > skip && grid}
-      {document && end === 0 && <p class="none">{emptyText}</p>}
+      {rows.length > 0 ? grid : document && skip === 0 && <p class="none">{emptyText}</p>}
       {/* Unlike `disabled`, `aria-disabled` lets a button keep the keyboard focus. */}
-      {(skip > 0 || document?.more) && (
+      {(skip > 0 || more) && (
         <p class="row">
           <button
             type="button"
             aria-disabled={skip === 0}
-            onClick={() => skip > 0 && goBack()}
+            onClick={() => goTo(Math.max(0, skip - limit))}
           >
             Previous page
           </button>
-          <button
-            type="button"
-            aria-disabled={document?.more === false}
-            onClick={() => document?.more && setPageStarts([...pageStarts, end])}
-          >
+          <button type="button" aria-disabled={!more} onClick={() => more && goTo(skip + limit)}>
             Next page
           </button>
-          {end > skip && <small>Rows {skip + 1} to {end}</small>}
+          {rows.length > 0 && <small>Rows {skip + 1} to {skip + rows.length}</small>}
         </p>
       )}
       {children}
@@ -116,7 +110,7 @@ function Grid({ title, columns, rows }: LiveRows & { readonly title: string }): 
 }
 
 /** `bytes` is the value's full size. It is present only if the server has truncated `text`. */
-function Cell({ type, text, bytes }: LiveCell): JSX.Element {
+function Cell({ type, text, bytes, isEscaped }: LiveCell): JSX.Element {
   const [preview] = PREVIEW.exec(text)!;
   return (
     <td class={`cell-${type}`}>
@@ -128,6 +122,7 @@ function Cell({ type, text, bytes }: LiveCell): JSX.Element {
           <Name text={text} />
         </details>
       )}
+      {isEscaped && <small>escaped</small>}
       {bytes !== undefined && <small>The start of {formatSize(bytes)}</small>}
     </td>
   );

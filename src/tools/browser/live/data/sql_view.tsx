@@ -45,10 +45,7 @@ export function SqlView(props: DataProps): JSX.Element {
         <RefreshButton />
       </div>
       <div class="browser database">
-        <Panel
-          title="Tables"
-          actions={<LoadStatus {...loaded} />}
-        >
+        <Panel title="Tables" actions={<LoadStatus {...loaded} />}>
           {failure ? <Failure {...failure} /> : list}
         </Panel>
         {table && <TableDetails key={table.id} table={table} {...props} />}
@@ -128,7 +125,7 @@ function indexesQuery(table: string): string {
 }
 
 function TableDetails(
-  { table, token, toCommand }: DataProps & { readonly table: Table },
+  { table, token, route, toCommand }: DataProps & { readonly table: Table },
 ): JSX.Element {
   const rows = rowsQuery(table.id);
   const columns = columnsQuery(table.id);
@@ -139,7 +136,13 @@ function TableDetails(
   const isSafeToPaste = table.label === table.id;
   return (
     <div class="browser">
-      <RowsPanel title={`Rows of ${table.label}`} sql={rows} emptyText="No rows." {...source}>
+      <RowsPanel
+        title={`Rows of ${table.label}`}
+        sql={rows}
+        route={route}
+        emptyText="No rows."
+        {...source}
+      >
         {isSafeToPaste && <Command text={toCommand(sqlCommand(`${rows} LIMIT 100`))} />}
       </RowsPanel>
       <div class="halves">

@@ -16,7 +16,7 @@ import { Failure, LoadStatus, RefreshButton, Unauthorized, useDocument } from ".
 import { type DataProps, RowsPanel } from "./rows_panel.tsx";
 
 export function StateView(props: DataProps): JSX.Element {
-  const { token, toCommand } = props;
+  const { token, route, toCommand } = props;
   const loaded = useDocument<LiveState>("live/state", token);
   const { document, failure } = loaded;
   // `document` is the server's response, or null. The page renders several times per second, so the
@@ -34,6 +34,7 @@ export function StateView(props: DataProps): JSX.Element {
         title="Timers and effects"
         token={token}
         path="live/work"
+        route={route}
         emptyText="No timer or effect is pending or has failed."
       >
         <Command text={toCommand("raft work ls")} />
@@ -56,5 +57,5 @@ function State({ json }: LiveState): JSX.Element {
     return <p class="none">The state is too large for this page. This command prints it:</p>;
   }
   const bytes = new TextEncoder().encode(json).length;
-  return <Value text={json} bytes={bytes} isTruncated={false} isBinary={false} />;
+  return <Value text={json} bytes={bytes} isTruncated={false} isEscaped={false} />;
 }

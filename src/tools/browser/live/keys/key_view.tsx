@@ -1,5 +1,5 @@
 /**
- * Shows one key: its value, its time to live and its history.
+ * Shows one key: its value, its expiry and its history.
  *
  * @module
  */
@@ -7,13 +7,12 @@ import type { JSX } from "preact";
 import type { LiveItem, LiveKey, ShownValue } from "../../../../wire/pages/live_keys.ts";
 import { CopyButton } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
-import { formatDuration, formatSize } from "../quantities.ts";
+import { REMOVALS } from "../panels/event_panels.tsx";
+import { formatSize, formatTimeIn } from "../quantities.ts";
 import { linkTo, type Route } from "../route.ts";
 import { formatJson } from "./format_json.ts";
 import { DocumentLoader, type KeysProps } from "./loaded.tsx";
 import { Breadcrumbs } from "./navigation.tsx";
-
-const REMOVALS = { delete: "deleted", expire: "expired" } as const;
 
 export function KeyView(props: KeysProps): JSX.Element {
   const { route } = props;
@@ -36,16 +35,13 @@ export function KeyView(props: KeysProps): JSX.Element {
 function Item(item: LiveItem): JSX.Element {
   const { value, revision, createRevision, version, expiresInMs, leaseId } = item;
   const facts: [string, string][] = [
-    ["Time to live", expiresInMs === null ? "Does not expire" : formatDuration(expiresInMs)],
+    ["Expires", expiresInMs === null ? "Never" : formatTimeIn(expiresInMs)],
     ["Size", formatSize(value.bytes)],
     ["Revision", String(revision)],
     ["Created at revision", String(createRevision)],
     ["Version", String(version)],
   ];
   if (leaseId !== null) facts.splice(1, 0, ["Lease", String(leaseId)]);
-  else if (expiresInMs !== null) {
-    facts.splice(1, 0, ["Expires", new Date(Date.now() + expiresInMs).toLocaleString("en-GB")]);
-  }
   return (
     <>
       <dl class="facts">
@@ -61,17 +57,15 @@ function Item(item: LiveItem): JSX.Element {
   );
 }
 
-export function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element {
+export function Value({ text, bytes, isTruncated, isEscaped }: ShownValue): JSX.Element {
   if (bytes === 0) return <i>empty value</i>;
-  // An escaped byte makes the text longer. A copy of such a text would not be the stored value.
-  const isExact = !isTruncated && new TextEncoder().encode(text).length === bytes;
   return (
     <>
       <div class="copyable">
         <pre class="name stored" tabIndex={0}>{formatJson(text)}</pre>
-        {isExact && <CopyButton text={text} label="Copy the value" />}
+        {!isTruncated && !isEscaped && <CopyButton text={text} label="Copy the value" />}
       </div>
-      {isBinary && <small>Not valid UTF-8. Bytes that are not text are shown as \xNN.</small>}
+      {isEscaped && <small>Bytes that are not text are shown as \xNN.</small>}
       {isTruncated && <small>Only the start of this {formatSize(bytes)} value is shown.</small>}
     </>
   );

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
-import { useContext, useEffect, useMemo, useState } from "preact/hooks";
+import { useContext, useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { KeysFailure } from "../../../../wire/pages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { formatTimeOfDay, TokenForm } from "../panels/event_panels.tsx";
@@ -42,10 +42,17 @@ interface Result<Document> {
 interface Loaded<Document> {
   /** Null while the request is running. */
   readonly atMs: number | null;
-  /** During a refresh, this is still the previous document. */
+  /** During a refresh or a change of the page, this is still the previous document. */
   readonly document: Document | null;
   readonly failure: KeysFailure | null;
   readonly cancel: () => void;
+}
+
+interface LoadOptions {
+  /** If false, Refresh does not fetch the document again. */
+  readonly isRefreshed?: boolean;
+  /** The URL parameter that selects a page of the document, such as `&skip=100`. */
+  readonly page?: string;
 }
 
 /** Longer than the server's own limits. */
@@ -54,18 +61,18 @@ const TIMEOUT_MS = 65_000;
 const CANCELLED: KeysFailure = { code: "cancelled", message: "The request was cancelled" };
 
 /**
- * Fetches a document. It is fetched again if the user refreshes the view, unless `isRefreshed` is
- * false. If the cluster was unavailable, it is also fetched again after the cluster has recovered.
+ * Fetches a document. It is fetched again if the user refreshes the view. If the cluster was
+ * unavailable, it is also fetched again after the cluster has recovered.
  */
 export function useDocument<Document extends object>(
   address: string,
   token: string,
-  { isRefreshed = true }: { readonly isRefreshed?: boolean } = {},
+  { isRefreshed = true, page = "" }: LoadOptions = {},
 ): Loaded<Document> {
   const { refreshes, recoveries } = useContext(PageContext);
   const [retries, setRetries] = useState(0);
   const source = JSON.stringify([address, token]);
-  const request = JSON.stringify([source, retries, isRefreshed && refreshes]);
+  const request = JSON.stringify([source, page, retries, isRefreshed && refreshes]);
   const [last, setLast] = useState<Result<Document> | null>(null);
   const end = useMemo(() => new AbortController(), [request]);
   const finish = (document: Document | KeysFailure) => {
@@ -73,7 +80,7 @@ export function useDocument<Document extends object>(
     end.abort();
   };
   useEffect(() => {
-    void fetchDocument<Document>(address, token, end.signal).then(finish);
+    void fetchDocument<Document>(address + page, token, end.signal).then(finish);
     return () => end.abort();
   }, [request]);
   const current = last?.request === request ? last : null;
@@ -97,21 +104,30 @@ export function DocumentLoader<Document extends object>(
   const address = `${path}?${new URLSearchParams(fields)}`;
   const loaded = useDocument<Document>(address, token);
   const { document, failure } = loaded;
-  useEffect(() => void scrollTo(0, 0), [address]);
+  // The browser restores the position after Back too early, while the document is still loading.
+  const savePosition = () => history.replaceState({ scrollY }, "");
+  useLayoutEffect(() => void scrollTo(0, history.state?.scrollY ?? 0), [address, !document]);
   const content = useMemo(() => document && render(document), [document, route]);
   if (failure?.code === "unauthorized") {
     return <Unauthorized title="Keys, locks and jobs" failure={failure} {...props} />;
   }
   return (
-    <div class="browser">
+    <div class="browser" onClick={savePosition}>
       <div class="row tools">
         <PrefixForm route={route} />
         <LoadStatus {...loaded} />
         <RefreshButton />
       </div>
       {failure ? <Failure {...failure} view={route.view} /> : content}
+      {failure?.code === "invalid" && <a href={listLink(route)}>Open the list</a>}
     </div>
   );
+}
+
+/** Links to the first page of the list that contains the route's key or prefix. */
+function listLink({ view, key, prefix }: Route): string {
+  const id = key || prefix;
+  return linkTo({ view, prefix: id.slice(0, id.lastIndexOf("/") + 1) });
 }
 
 /** Shows when a document was read, or a button that cancels its request. */

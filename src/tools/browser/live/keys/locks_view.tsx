@@ -8,7 +8,7 @@ import type { LiveLock, LiveLocks } from "../../../../wire/pages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import { formatTimeOfDay } from "../panels/event_panels.tsx";
-import { formatDuration } from "../quantities.ts";
+import { formatTimeIn } from "../quantities.ts";
 import { linkTo } from "../route.ts";
 import { DocumentLoader, type KeysProps } from "./loaded.tsx";
 import { Name } from "./navigation.tsx";
@@ -37,6 +37,7 @@ export function LocksView(props: KeysProps): JSX.Element {
                     text={lock.name.label}
                     href={linkTo({ view: "keys", prefix: lock.name.id })}
                   />
+                  {lock.limit > 1 && <small>semaphore, limit {lock.limit}</small>}
                 </th>
                 <td>
                   <Queue {...lock} />
@@ -85,7 +86,7 @@ function Queue({ queue, holders, waiters, expiresInMs }: LiveLock): JSX.Element 
           <small>
             {sinceMs !== null && `requested ${formatTimeOfDay(sinceMs)}, `}
             token {token}
-            {at === 0 && `, lease expires in ${formatDuration(expiresInMs)}`}
+            {at === 0 && `, lease valid until ${formatTimeIn(expiresInMs)}`}
           </small>
         </li>
       ))}

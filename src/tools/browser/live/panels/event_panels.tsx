@@ -47,7 +47,7 @@ export function Changes(
                 <code title={key}>{key}</code>
                 {operation === "put"
                   ? <code class="value" title={value ?? ""}>{value}</code>
-                  : <i>{removals[operation]}</i>}
+                  : <i>{REMOVALS[operation]}</i>}
               </li>
             ))}
           </ol>
@@ -56,7 +56,7 @@ export function Changes(
   );
 }
 
-const removals = { delete: "deleted", expire: "expired" } as const;
+export const REMOVALS = { delete: "deleted", expire: "expired" } as const;
 
 interface TokenFormProps {
   /** The name of the hidden data, which the CLI `commands` also show. */
@@ -74,36 +74,31 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
   const [typed, setTyped] = useState("");
   const { command } = useContext(PageContext);
   const source = command ? `the link that raft ${command} printed` : "the --http-token file";
+  const prompt = token === "" ? "You need a token to see this data" : "This token was rejected";
   return (
     <Panel title={title} class="token">
-      <p>
-        {token !== "" && takesToken
-          ? "This token was rejected."
-          : "You need authorization to see this data."}
-      </p>
-      {takesToken
-        ? (
-          <form
-            onSubmit={(event) => {
-              event.preventDefault();
-              onToken(typed.trim());
-            }}
-          >
-            <label>
-              <span>Token (from {source})</span>
-              <input
-                type="password"
-                data-focus="token"
-                autocomplete="current-password"
-                required
-                value={typed}
-                onInput={({ currentTarget }) => setTyped(currentTarget.value)}
-              />
-            </label>
-            <button type="submit" class="main" data-focus="unlock">Unlock</button>
-          </form>
-        )
-        : <p>{refusal}.</p>}
+      <p>{takesToken ? prompt : refusal}.</p>
+      {takesToken && (
+        <form
+          onSubmit={(event) => {
+            event.preventDefault();
+            onToken(typed.trim());
+          }}
+        >
+          <label>
+            <span>Token (from {source})</span>
+            <input
+              type="password"
+              data-focus="token"
+              autocomplete="current-password"
+              required
+              value={typed}
+              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            />
+          </label>
+          <button type="submit" class="main" data-focus="unlock">Unlock</button>
+        </form>
+      )}
       {commands.length > 0 && <p>Or use a terminal:</p>}
       {commands.map((command) => <Command key={command} text={command} />)}
     </Panel>

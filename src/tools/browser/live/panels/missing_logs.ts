@@ -5,25 +5,7 @@
  */
 import type { LiveMember, LiveView } from "../../../../wire/pages/live_view.ts";
 import type { Picture } from "../../parts/picture.ts";
-import { capitalize } from "../../../incident/report/wording.ts";
-import { formatNodeIds } from "../../parts/sentences.ts";
-
-interface MissingLogReason {
-  readonly appliesTo: (member: LiveMember) => boolean;
-  /** The explanation in singular and in plural form. */
-  readonly texts: readonly [string, string];
-}
-
-const reasons: readonly MissingLogReason[] = [
-  {
-    appliesTo: ({ status }) => status === null,
-    texts: [
-      "has not responded since this page was opened",
-      "have not responded since this page was opened",
-    ],
-  },
-  { appliesTo: () => true, texts: ["has no entries yet", "have no entries yet"] },
-];
+import { capitalize, nodesText } from "../../../incident/report/wording.ts";
 
 export function witnessText({ witness }: LiveView): string | null {
   return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
@@ -34,13 +16,17 @@ export function explainMissingLogs(view: LiveView, { nodes }: Pick<Picture, "nod
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
   // The log of the witness is empty in a healthy cluster.
   const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
-  return reasons.flatMap((reason) => {
-    const ids = missing.filter((member) =>
-      reasons.find(({ appliesTo }) => appliesTo(member)) === reason
-    )
-      .map(({ id }) => id);
-    return ids.length === 0
-      ? []
-      : `${capitalize(formatNodeIds(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
-  });
+  const unreachable = missing.filter(({ status }) => status === null);
+  const responding = missing.filter(({ status }) => status !== null);
+  return [
+    ...sentenceAbout(unreachable, "not responded since this page was opened"),
+    ...sentenceAbout(responding, "no entries yet"),
+  ];
+}
+
+/** Returns a sentence such as "Nodes 1 and 2 have no entries yet", or none for an empty list. */
+function sentenceAbout(members: readonly LiveMember[], predicate: string): string[] {
+  if (members.length === 0) return [];
+  const subject = capitalize(nodesText(members.map(({ id }) => id)));
+  return [`${subject} ${members.length === 1 ? "has" : "have"} ${predicate}.`];
 }
