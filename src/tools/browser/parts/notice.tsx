@@ -6,7 +6,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import "./notice.css";
 
-const icons = { alarm: "!", note: "i", good: "✓" } as const;
+const icons = { alarm: "!", note: "i" } as const;
 
 export function Notice(
   { kind, children }: { readonly kind: keyof typeof icons; readonly children: ComponentChildren },

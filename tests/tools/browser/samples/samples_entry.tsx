@@ -93,7 +93,6 @@ function Forms(): JSX.Element {
       <Notice kind="note">
         Press <kbd>Space</kbd>, or read <a href="#healthy">more</a>
       </Notice>
-      <Notice kind="good">Solved</Notice>
       <Announcement text={isOn ? "Paused" : "Runs"} />
     </Panel>
   );

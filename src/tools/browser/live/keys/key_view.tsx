@@ -12,6 +12,7 @@ import { formatSize, formatTimeIn } from "../quantities.ts";
 import { linkTo, type Route } from "../route.ts";
 import { formatJson } from "./format_json.ts";
 import { DocumentLoader, type KeysProps } from "./loaded.tsx";
+import { Table } from "./locks_view.tsx";
 import { Breadcrumbs } from "./navigation.tsx";
 
 export function KeyView(props: KeysProps): JSX.Element {
@@ -78,30 +79,17 @@ function History(
   },
 ): JSX.Element {
   const older = linkTo({ ...route, before: String(history.at(-1)?.revision) });
+  const emptyText = `No ${route.before === "" ? "" : "older "}change is recorded.`;
   return (
     <Panel title="History" class="history">
-      {history.length === 0
-        ? <p class="none">No {route.before !== "" && "older "}change is recorded.</p>
-        : (
-          <table class="list">
-            <thead>
-              <tr>
-                <th scope="col">Revision</th>
-                <th scope="col">Value</th>
-              </tr>
-            </thead>
-            <tbody>
-              {history.map(({ revision, operation, value }) => (
-                <tr key={revision}>
-                  <th scope="row">{revision}</th>
-                  <td>
-                    {operation === "put" ? <Value {...value!} /> : <i>{REMOVALS[operation]}</i>}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        )}
+      <Table columns={["Revision", "Value"]} emptyText={emptyText}>
+        {history.map(({ revision, operation, value }) => (
+          <tr key={revision}>
+            <th scope="row">{revision}</th>
+            <td>{operation === "put" ? <Value {...value!} /> : <i>{REMOVALS[operation]}</i>}</td>
+          </tr>
+        ))}
+      </Table>
       {!more && keptFrom !== null && (
         <p class="none">The store no longer has the changes before revision {keptFrom}.</p>
       )}

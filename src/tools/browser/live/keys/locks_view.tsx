@@ -25,7 +25,7 @@ export function LocksView(props: KeysProps): JSX.Element {
         </Notice>
       )}
       <div class="halves">
-        <Panel title="Locks and elections">
+        <Panel title="Locks and elections" class="holders">
           <Table
             columns={["Name", "Holder and waiters", "Waiting"]}
             emptyText={`No lock is held${scope}.`}
@@ -47,7 +47,7 @@ export function LocksView(props: KeysProps): JSX.Element {
             ))}
           </Table>
         </Panel>
-        <Panel title="Jobs of raft once">
+        <Panel title="Jobs of raft once" class="holders">
           <Table
             columns={["Name", "Last run", "State"]}
             emptyText={`No job has a recorded run${scope}.`}
@@ -101,10 +101,10 @@ interface TableProps {
   readonly children: readonly ComponentChildren[];
 }
 
-function Table({ columns, emptyText, children }: TableProps): JSX.Element {
+export function Table({ columns, emptyText, children }: TableProps): JSX.Element {
   if (children.length === 0) return <p class="none">{emptyText}</p>;
   return (
-    <table class="list holders">
+    <table class="list">
       <thead>
         <tr>{columns.map((column) => <th key={column} scope="col">{column}</th>)}</tr>
       </thead>

@@ -7,9 +7,8 @@ import type { JSX } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { LiveLoad } from "../../../../wire/pages/live_view.ts";
 import { Panel } from "../../parts/panel.tsx";
-import { Chart } from "./chart.tsx";
+import { LoadCharts } from "./numbers.tsx";
 import { untilVisible } from "../feed.ts";
-import { formatCount, latencyText, rateText } from "../sampler.ts";
 import { fetchFromNode } from "../fetch_from_node.ts";
 
 const POLL_MS = 5_000;
@@ -23,27 +22,10 @@ export function LastHour(): JSX.Element {
     return (
       <Panel title="The last hour" class="hour">
         <div class="charts">
-          <Chart
-            title="Write throughput"
+          <LoadCharts
+            titles={["Write throughput", "Write latency"]}
             samples={samples}
             span={SPAN}
-            scaleMin={10}
-            lines={[{
-              name: "entries",
-              isHighlighted: true,
-              valueOf: (one) => one.entriesPerSecond,
-            }]}
-            caption={(sample) => rateText(sample?.entriesPerSecond)}
-            format={formatCount}
-          />
-          <Chart
-            title="Write latency"
-            samples={samples}
-            span={SPAN}
-            scaleMin={1}
-            lines={[{ name: "time", isHighlighted: true, valueOf: ({ commitMs }) => commitMs }]}
-            caption={(sample) => latencyText(sample?.commitMs)}
-            format={(value) => `${value} ms`}
           />
         </div>
       </Panel>

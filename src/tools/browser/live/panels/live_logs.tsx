@@ -8,7 +8,7 @@ import type { LiveView } from "../../../../wire/pages/live_view.ts";
 import { Logs } from "../../parts/logs.tsx";
 import { Panel } from "../../parts/panel.tsx";
 import type { Picture } from "../../parts/picture.ts";
-import { explainMissingLogs, witnessText } from "./missing_logs.ts";
+import { explainMissingLogs } from "./missing_logs.ts";
 
 interface LiveLogsProps {
   readonly view: LiveView;
@@ -18,13 +18,13 @@ interface LiveLogsProps {
 
 export function LiveLogs({ view, picture, entriesPerBox }: LiveLogsProps): JSX.Element {
   const shown = picture.nodes.filter(({ entries }) => entries.length > 0);
-  const witness = witnessText(view);
+  const { witness } = view;
   return (
     <Panel title="Raft logs" class="log">
       {shown.length > 0 && (
         <Logs picture={{ ...picture, nodes: shown }} entriesPerBox={entriesPerBox} />
       )}
-      {witness !== null && <p class="none">{witness}</p>}
+      {witness && <p class="none">Node {witness.id}, the witness: {witness.doing}.</p>}
       {explainMissingLogs(view, picture).map((reason) => <p key={reason} class="none">{reason}</p>)}
     </Panel>
   );

@@ -7,10 +7,6 @@ import type { LiveMember, LiveView } from "../../../../wire/pages/live_view.ts";
 import type { Picture } from "../../parts/picture.ts";
 import { capitalize, nodesText } from "../../../incident/report/wording.ts";
 
-export function witnessText({ witness }: LiveView): string | null {
-  return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
-}
-
 /** Returns one sentence for each reason why a member's log is not shown. */
 export function explainMissingLogs(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { Panel } from "../../parts/panel.tsx";
-import { Chart } from "./chart.tsx";
+import { Chart, type ChartProps } from "./chart.tsx";
 import { formatCount, latencyText, rateText, type Sample, WINDOW_MS } from "../sampler.ts";
 
 const SPAN = { minMs: 15_000, maxMs: WINDOW_MS };
@@ -21,28 +21,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
   return (
     <Panel title="Performance" command={command} class="numbers">
       <div class="charts">
-        <Chart
-          title="Committed"
-          samples={samples}
-          span={SPAN}
-          scaleMin={10}
-          lines={[{
-            name: "entries",
-            isHighlighted: true,
-            valueOf: ({ entriesPerSecond }) => entriesPerSecond,
-          }]}
-          caption={(sample) => rateText(sample?.entriesPerSecond)}
-          format={formatCount}
-        />
-        <Chart
-          title="Commit latency"
-          samples={samples}
-          span={SPAN}
-          scaleMin={1}
-          lines={[{ name: "time", isHighlighted: true, valueOf: ({ commitMs }) => commitMs }]}
-          caption={(sample) => latencyText(sample?.commitMs)}
-          format={(value) => `${value} ms`}
-        />
+        <LoadCharts titles={["Committed", "Commit latency"]} samples={samples} span={SPAN} />
         {followers.length > 0 && (
           <Chart
             title="Follower lag"
@@ -60,6 +39,39 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
         )}
       </div>
     </Panel>
+  );
+}
+
+interface LoadChartsProps extends Pick<ChartProps<Omit<Sample, "lags">>, "samples" | "span"> {
+  readonly titles: readonly [throughput: string, latency: string];
+}
+
+export function LoadCharts({ titles, samples, span }: LoadChartsProps): JSX.Element {
+  return (
+    <>
+      <Chart
+        title={titles[0]}
+        samples={samples}
+        span={span}
+        scaleMin={10}
+        lines={[{
+          name: "entries",
+          isHighlighted: true,
+          valueOf: ({ entriesPerSecond }) => entriesPerSecond,
+        }]}
+        caption={(sample) => rateText(sample?.entriesPerSecond)}
+        format={formatCount}
+      />
+      <Chart
+        title={titles[1]}
+        samples={samples}
+        span={span}
+        scaleMin={1}
+        lines={[{ name: "time", isHighlighted: true, valueOf: ({ commitMs }) => commitMs }]}
+        caption={(sample) => latencyText(sample?.commitMs)}
+        format={(value) => `${value} ms`}
+      />
+    </>
   );
 }
 

@@ -24,10 +24,8 @@ interface OverviewProps {
 export function Overview({ state, token, setToken }: OverviewProps): JSX.Element {
   const { view, situation } = state;
   const [selected, setSelected] = useState<number | null>(null);
-  const [follow, watch] = [
-    withEndpoints("raft events --follow", view),
-    withEndpoints("raft watch", view),
-  ];
+  const follow = withEndpoints("raft events --follow", view);
+  const watch = withEndpoints("raft watch", view);
   return (
     <div class="overview">
       <dl class="figures">
