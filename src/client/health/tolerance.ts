@@ -62,8 +62,9 @@ function majorityMargin(voters: readonly NodeId[], ids: readonly NodeId[]): numb
   return voters.filter((id) => ids.includes(id)).length - majorityOf(voters.length);
 }
 
-/** True if a quorum needs voters that are connected to other nodes, but did not respond. */
+/** True if writes depend on voters that are connected to other nodes, but did not respond. */
 export function dependsOnSilentVoters(state: ClusterState): boolean {
+  if (state.members.some(({ id, own }) => id === state.leaderId && own === null)) return true;
   const idsOf = (wanted: MemberPresence): NodeId[] =>
     state.members.filter(({ presence }) => presence === wanted).map(({ id }) => id);
   const responding = idsOf("responding");

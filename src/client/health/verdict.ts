@@ -67,7 +67,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
 
 /**
  * Like `assessCluster`, for an observer that confirms the quorum with no read. A paused node keeps
- * its connections for several election timeouts, so connections alone do not prove a quorum.
+ * its connections for several election timeouts, so they prove no leader and no quorum.
  */
 export function assessWithoutRead(state: ClusterState | null): HealthVerdict {
   const verdict = assessCluster(state);

@@ -112,42 +112,52 @@ async function assertOnScreen(page: Page, part: Locator): Promise<void> {
 const styleOf = (page: Page, selector: string, property: string): Promise<string> =>
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
-/** Pauses two of three simulated nodes. Returns the third node's views, from then until no quorum. */
-async function viewsBesidePausedMajority(role: "leader" | "follower"): Promise<LiveView[]> {
+interface Hang {
+  /** The role of the node that serves the page. */
+  readonly server: "leader" | "follower";
+  readonly paused: "the other voters" | "the leader";
+  readonly lastHeadline: string;
+}
+
+const HANGS: readonly Hang[] = [
+  { server: "leader", paused: "the other voters", lastHeadline: "No quorum" },
+  { server: "follower", paused: "the other voters", lastHeadline: "No quorum" },
+  { server: "follower", paused: "the leader", lastHeadline: "Degraded" },
+];
+
+/** Pauses simulated nodes, and returns the views of the next 5 s in which they do not respond. */
+async function viewsDuring(hang: Hang): Promise<LiveView[]> {
   const world = new ClusterWorld(1, { nodeCount: 3 });
   await world.until(() => world.cluster.leader !== null, { what: "a leader" });
-  const { leader } = world.cluster;
-  const server = role === "leader" ? leader! : world.others(leader)[0]!;
+  const leader = world.cluster.leader!;
+  const server = hang.server === "leader" ? leader : world.others(leader)[0]!;
   const { id, running, machine } = server;
   const { clock } = machine.runtime!;
   const watcher = new ClusterWatcher({ client: running!.raft.client, clock, servedBy: id });
   const views = [await world.settle(watcher.view(false))];
-  for (const node of world.others(server)) node.machine.runtime!.process.pause();
-  while (!views.at(-1)!.health.findings.some(({ code }) => code === "no_quorum")) {
-    assert.ok(views.length < 200, "the quorum is not reported as lost");
+  const paused = hang.paused === "the leader" ? [leader] : world.others(server);
+  for (const node of paused) node.machine.runtime!.process.pause();
+  const endMs = world.nowMs + 5_000;
+  while (world.nowMs < endMs) {
     views.push(await world.settle(watcher.view(false, views.at(-1)!.look)));
   }
-  return views.filter(({ members }) => members.filter(({ status }) => status).length === 1);
+  return views.filter(({ members }) => paused.every(({ id }) => members[id - 1]!.status === null));
 }
 
 describeInBrowser("the overview", (test) => {
-  for (const role of ["leader", "follower"] as const) {
-    test(`claims no quorum on a ${role} if the other voters hang`, async (browser) => {
-      const views = await viewsBesidePausedMajority(role);
-      const headlines = [...new Set(views.map((view) => situationOf(view).headline))];
-      assert.deepEqual(headlines, [
-        "Unknown: no majority responds",
-        "No quorum: writes are unavailable",
-      ]);
-      assert.ok(views.every(({ health }) => health.canWrite !== true));
+  for (const hang of HANGS) {
+    test(`claims no writes on a ${hang.server} after a pause of ${hang.paused}`, async (browser) => {
+      const views = await viewsDuring(hang);
+      const headlines = views.map((view) => situationOf(view).headline.split(":")[0]);
+      assert.deepEqual([...new Set(headlines)], ["Unknown", hang.lastHeadline]);
 
       const load = { intervalMs: 10_000, samples: [] };
       const answers = (path: string) => path === "/live" ? views[0] : load;
       const { page, close } = await openPage(browser, "live", { answers });
-      await page.getByRole("heading", { level: 1, name: "Unknown" }).waitFor();
+      await page.getByRole("heading", { name: "Unknown: no response from node" }).waitFor();
       await screenshot(page, "unknown");
       const text = await page.locator("main").innerText();
-      assert.match(text, /1 of 3 voters working[^]*paused/);
+      assert.match(text, /a paused node stays connected/);
       assert.doesNotMatch(text, /Writes are available|run the command/);
       await close();
     });

@@ -160,8 +160,9 @@ function summarizeHealth(view: LiveView): Summary {
     return { tone: "alarm", headline: "No node responds", impact };
   }
   if (health.status === "unknown") {
-    const impact = "Too few voters respond to the server of this page. Writes may be unavailable.";
-    return { tone: "alarm", headline: "Unknown: no majority responds", impact };
+    const silent = members.filter(({ status }) => status === null).map(({ id }) => id);
+    const impact = "Writes may be unavailable: the leader or a majority does not respond.";
+    return { tone: "alarm", headline: `Unknown: no response from ${nodesText(silent)}`, impact };
   }
   if (members.length === 0) {
     const impact = "The nodes have not formed a cluster yet.";
