@@ -24,6 +24,9 @@ import {
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
+/** Skipping a key costs much less than a step of long work. */
+const SKIPPED_KEYS_PER_STEP = 32;
+
 /**
  * Returns an error result if `revision` has been compacted, or is above `lastIndex`, the revision
  * of the last applied entry.
@@ -71,6 +74,10 @@ export function isCutShort({ limit }: KvRange, { entries, more }: KvRangeResult)
 /**
  * Finds the entries of a range, filtered, sorted and limited as it requests. The caller must check
  * that the revision is readable. The returned entries are only valid until the table changes.
+ *
+ * Each waiter of a lock reads a few keys of its queue by create revision. The scan therefore skips
+ * the other keys without loading them. It follows the direction of that order, because keys that
+ * are named after their leases are usually created in key order.
  */
 export function* queryRange(
   table: KeyValueTable,
@@ -84,6 +91,7 @@ export function* queryRange(
   const pageBytesMax = isWhole ? bytesMax : LIST_BYTES_MAX;
   const entriesMax = countOnly ? 0 : Math.min(range.limit || pageItemsMax, pageItemsMax);
   const isByKey = order.by === "key";
+  const isByCreation = order.by === "createRevision";
   const isFiltered = range.revisionMin + range.revisionMax + range.createRevisionMin +
       range.createRevisionMax > 0;
   const compare = comparatorForOrder(order);
@@ -92,8 +100,11 @@ export function* queryRange(
   let lastKept: KeyValueEntry | undefined;
   let matching = 0;
   let count = 0;
-  for (const id of ids ?? table.walk(keys, revision, isByKey && order.descending)) {
-    yield;
+  let visited = 0;
+  const isDescending = order.descending && (isByKey || isByCreation);
+  for (const id of ids ?? table.walk(keys, revision, isDescending)) {
+    visited += 1;
+    if (visited % SKIPPED_KEYS_PER_STEP === 0) yield;
     if (id === NO_ENTRY) continue;
     count += 1;
     if (isByKey && !isFiltered && found.length === entriesMax) {
@@ -102,13 +113,18 @@ export function* queryRange(
       matching = count;
       break;
     }
-    const entry = table.entryOf(id);
-    if (!matchesRevisionFilters(entry, range)) continue;
+    if (!matchesRevisionFilters(table, id, range)) continue;
     matching += 1;
+    if (isByCreation && lastKept !== undefined) {
+      const laterBy = table.createRevisionOf(id) - lastKept.createRevision;
+      if (order.descending ? laterBy < 0 : laterBy > 0) continue;
+    }
+    yield;
+    const entry = table.entryOf(id);
     if (lastKept !== undefined && compare(entry, lastKept) >= 0) continue;
     if (!isByKey || found.length < entriesMax) found.push(entry);
     // To bound memory use, keep only the entries that sort first.
-    if (found.length > 2 * Math.max(entriesMax, LIST_ITEMS_MAX)) {
+    if (found.length > 2 * Math.max(entriesMax, 1)) {
       found = sortAndLimit(found, entriesMax, compare);
       lastKept = found.at(-1);
     }
@@ -138,9 +154,9 @@ export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
   return { key, value, revision, createRevision, version, leaseId };
 }
 
-function matchesRevisionFilters(entry: KeyValueEntry, range: KvRange): boolean {
-  return isBetween(entry.revision, range.revisionMin, range.revisionMax) &&
-    isBetween(entry.createRevision, range.createRevisionMin, range.createRevisionMax);
+function matchesRevisionFilters(table: KeyValueTable, id: EntryId, range: KvRange): boolean {
+  return isBetween(table.revisionOf(id), range.revisionMin, range.revisionMax) &&
+    isBetween(table.createRevisionOf(id), range.createRevisionMin, range.createRevisionMax);
 }
 
 function isBetween(revision: Index, min: Index, max: Index): boolean {
@@ -150,7 +166,6 @@ function isBetween(revision: Index, min: Index, max: Index): boolean {
 type SortFields = Pick<KvEntry, KvOrder["by"]>;
 type Comparator = (one: SortFields, other: SortFields) => number;
 
-/** The sort is stable, so ties stay in ascending key order. */
 function sortAndLimit(
   entries: KeyValueEntry[],
   count: number,
@@ -159,13 +174,14 @@ function sortAndLimit(
   return entries.sort(compare).slice(0, count);
 }
 
-/** The comparator does not break ties. */
+/** Ties are in ascending key order. */
 export function comparatorForOrder({ by, descending }: KvOrder): Comparator {
   const sign = descending ? -1 : 1;
   if (by === "key" || by === "value") {
-    return (one, other) => sign * compareBytes(one[by], other[by]);
+    return (one, other) =>
+      sign * compareBytes(one[by], other[by]) || compareBytes(one.key, other.key);
   }
-  return (one, other) => sign * (one[by] - other[by]);
+  return (one, other) => sign * (one[by] - other[by]) || compareBytes(one.key, other.key);
 }
 
 export function compareBytes(one: Uint8Array, other: Uint8Array): number {

@@ -196,6 +196,10 @@ export class KeyValueTable {
     return this.#pages.revision(id);
   }
 
+  createRevisionOf(id: EntryId): Index {
+    return this.#pages.createRevision(id);
+  }
+
   /** True if an entry, or its copy in the history, is too large for a slot. */
   get hasLargeEntries(): boolean {
     return this.#pages.hasDedicatedPages;

@@ -138,6 +138,8 @@ class TransactionExecution {
   readonly #revision: Index;
   #bytesLeft = TRANSACTION_RESULT_BYTES_MAX;
   #keysLeft: number;
+  /** These ranges would be within `#keysLeft` even if each contained all keys of the table. */
+  readonly #uncountedRanges: KvKeys[] = [];
   /** The ranges that are not limited to one page. Their space in the result is reserved. */
   readonly #wholeRanges: KvRange[] = [];
 
@@ -201,10 +203,13 @@ class TransactionExecution {
    */
   *#countKeysAgainstLimit(keys: KvKeys): LongWork<void> {
     if (this.refusal !== null || isOneKey(keys)) return;
-    for (const id of this.#data.table.walk(keys)) {
-      yield;
-      if (id !== NO_ENTRY && (this.#keysLeft -= 1) < 0) return this.#recordRefusal(TOO_MANY);
+    const { table } = this.#data;
+    this.#uncountedRanges.push(keys);
+    if (this.#uncountedRanges.length * table.count <= this.#keysLeft) return;
+    for (const range of this.#uncountedRanges.splice(0)) {
+      this.#keysLeft -= yield* table.countIn(range);
     }
+    if (this.#keysLeft < 0) this.#recordRefusal(TOO_MANY);
   }
 
   /**

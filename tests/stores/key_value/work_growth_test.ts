@@ -135,6 +135,24 @@ describe("the work of", () => {
     });
   });
 
+  it("a read by create revision is one visit for each key, and loads no more of a longer queue", async () => {
+    await assertGrowth("constant", 400, async (size) => {
+      const store = new KeyValueClient(await filledStore(size));
+      const { createRevision: createRevisionMax } = (await store.getItem(keyAt(size / 2)))!;
+      const read = async (descending: boolean): Promise<string[]> => {
+        const order = { by: "createRevision", descending } as const;
+        const then = [{ list: "k/", order, limit: 2, createRevisionMax }];
+        const { results } = await store.transaction({ then });
+        return results[0]!.items.map(({ key }) => textOf(key));
+      };
+      assert.equal(await countCalls(KEY_VISITS, () => read(true)), size);
+      return await countCalls([[EntryPages.prototype, "entry"]], async () => {
+        assert.deepEqual(await read(false), [keyAt(0), keyAt(1)]);
+        assert.deepEqual(await read(true), [keyAt(size / 2), keyAt(size / 2 + 1)]);
+      });
+    });
+  });
+
   it("a listing whose pages count the remaining keys is linear in the keys", async () => {
     await assertGrowth("linear", 500, async (size) => {
       const proposer = await filledStore(size);
