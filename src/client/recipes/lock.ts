@@ -17,7 +17,9 @@
  *
  * A waiter with the limit N watches the N entries before it, because it cannot hold the lock while
  * all of them exist. A deletion only wakes the waiter: the deleted entry may have been a waiter too,
- * so only a new read of the queue grants the lock.
+ * so only a new read of the queue grants the lock. After a useless wake-up, the waiter watches 2N
+ * entries until fewer than N remain. Otherwise each holder that leaves out of order would wake up
+ * to N waiters.
  *
  * @module
  */
@@ -86,9 +88,6 @@ export interface LockPlace {
 export const LIMIT_SUFFIX = "/limit";
 
 const QUEUE_PAGE_KEYS_MAX = 1_000;
-
-/** The comparisons of one transaction. This is within the limit of the store. */
-const COMPARISONS_MAX = 128;
 
 /** The watches of one waiter. Without this bound, a large limit would use up those of the node. */
 const WAITER_WATCHES_MAX = 16;
@@ -230,17 +229,21 @@ export async function readLimitKey(
   }
 }
 
-/** Yields the queue entries of a lock from newest to oldest, starting at `token`. */
+/**
+ * Yields the queue entries of a lock from newest to oldest, starting at `token`. Each entry comes
+ * with the revision at which it was read.
+ */
 async function* listQueueNewestFirst(
   store: LockStore,
   name: string,
   { token, limit, ...options }: QueryOptions & { readonly token?: Index; readonly limit?: number },
-): AsyncGenerator<LockPlace, void> {
+): AsyncGenerator<{ readonly place: LockPlace; readonly revision: Index }, void> {
   const order = { by: "createRevision", descending: true } as const;
   const step = { list: `${name}/`, order, ...(limit === undefined ? {} : { limit }) };
   let bound = token === undefined ? {} : { createRevisionMax: token };
   for (;;) {
-    const { results } = await store.transaction({ then: [{ ...step, ...bound }] }, options);
+    const then = [{ ...step, ...bound }];
+    const { results, revision } = await store.transaction({ then }, options);
     const { items, more } = results[0]!;
     const last = items.at(-1);
     const itemsByKey = new Map(items.map((item) => [decoder.decode(item.key), item]));
@@ -252,40 +255,47 @@ async function* listQueueNewestFirst(
       const limitItem = more && item === last
         ? await readLimitKey(store, limitKey, options)
         : itemsByKey.get(limitKey);
-      yield { ...entry, limit: limitOfEntry(entry.token, limitItem) };
+      yield { place: { ...entry, limit: limitOfEntry(entry.token, limitItem) }, revision };
     }
     if (!more || last === undefined) return;
     bound = { createRevisionMax: last.createRevision - 1 };
   }
 }
 
+interface QueuePosition {
+  readonly own: LockPlace;
+  /** The nearest entries before `own`. Empty if `own` holds the lock. */
+  readonly blockers: readonly LockPlace[];
+  /** A blocker can only be deleted after this revision. */
+  readonly revision: Index;
+}
+
 /**
- * Reads the entry with this key and token, and the entries that it waits for.
- *
- * @returns Null if the entry no longer exists. `blockers` is empty if the entry holds the lock.
- *   Otherwise the entry cannot hold the lock before one of the `blockers` is deleted.
+ * Reads the entry with this key and token, and the entries that it waits for: at most `depth` times
+ * its limit. Returns null if the entry no longer exists.
  *
  * @ignore
  */
 export async function queuePosition(
   store: LockStore,
   name: string,
-  { key, limit = 1, ...options }:
+  { key, limit = 1, depth = 1, ...options }:
     & QueryOptions
     & Pick<LockPlace, "key" | "token">
-    & Pick<LockOptions, "limit">,
-): Promise<{ readonly own: LockPlace; readonly blockers: readonly LockPlace[] } | null> {
-  // One page is usually enough: this entry and `limit` predecessors, each with its limit key.
-  const pageSize = Math.min(2 * (limit + 1), QUEUE_PAGE_KEYS_MAX);
+    & { readonly limit?: number; readonly depth?: number },
+): Promise<QueuePosition | null> {
+  // One page is usually enough: this entry and its blockers, each with its limit key.
+  const pageSize = Math.min(2 * (depth * limit + 1), QUEUE_PAGE_KEYS_MAX);
   const queue = listQueueNewestFirst(store, name, { ...options, limit: pageSize });
-  const { value: own } = await queue.next();
-  if (own?.key !== key) return null;
+  const { value: first } = await queue.next();
+  if (first?.place.key !== key) return null;
+  const { place: own, revision } = first;
   const ahead: LockPlace[] = [];
-  for await (const place of queue) {
+  for await (const { place } of queue) {
     ahead.unshift(place);
-    if (ahead.length === own.limit) break;
+    if (ahead.length === depth * own.limit) break;
   }
-  return { own, blockers: isAdmitted(ahead, own.limit) ? [] : ahead };
+  return { own, blockers: isAdmitted(ahead, own.limit) ? [] : ahead, revision };
 }
 
 /**
@@ -299,7 +309,7 @@ export async function lockPlaces(
 ): Promise<(LockPlace & { readonly isHolder: boolean })[]> {
   checkLockName(name);
   const places: LockPlace[] = [];
-  for await (const place of listQueueNewestFirst(store, name, options)) places.push(place);
+  for await (const { place } of listQueueNewestFirst(store, name, options)) places.push(place);
   const holderCount = countHolders(places.reverse());
   return places.map((place, position) => ({ ...place, isHolder: position < holderCount }));
 }
@@ -413,8 +423,8 @@ async function waitForKeyDeletion(
  * Returns at most `WAITER_WATCHES_MAX` prefixes that cover the keys, and few other keys. Neighbors
  * in a queue usually have similar lease ids, so their keys differ only in the last digits.
  */
-function coveringPrefixes(keys: ReadonlySet<string>): string[] {
-  let prefixes = [...keys];
+function coveringPrefixes(keys: string[]): string[] {
+  let prefixes = keys;
   while (prefixes.length > WAITER_WATCHES_MAX) {
     const longest = prefixes.reduce((length, prefix) => Math.max(length, prefix.length), 0);
     prefixes = [...new Set(prefixes.map((prefix) => prefix.slice(0, longest - 1)))];
@@ -422,37 +432,23 @@ function coveringPrefixes(keys: ReadonlySet<string>): string[] {
   return prefixes;
 }
 
-/** True if all entries still exist. Unlike a listing, this does not scan the queue. */
-async function areAllQueued(
+/**
+ * Waits until the remaining blockers would admit the waiter. May return earlier. Never times out.
+ */
+async function waitForBlockers(
   store: LockStore,
-  entries: readonly LockPlace[],
-  options: QueryOptions,
-): Promise<boolean> {
-  const conditions = entries.map(({ key, token }) => ({ key, createRevision: token }));
-  for (let start = 0; start < conditions.length; start += COMPARISONS_MAX) {
-    const compare = conditions.slice(start, start + COMPARISONS_MAX);
-    const { succeeded } = await store.transaction({ compare }, options);
-    if (!succeeded) return false;
-  }
-  return true;
-}
-
-/** Waits until one of the entries is deleted. May return earlier. Never times out. */
-async function waitForAnyDeletion(
-  store: LockStore,
-  entries: readonly LockPlace[],
+  { own, blockers, revision }: QueuePosition,
   signal: AbortSignal,
 ): Promise<void> {
-  const options = { signal, timeoutMs: Infinity, ...ON_LEADER };
-  const keys = new Set(entries.map(({ key }) => key));
-  const watches = coveringPrefixes(keys).map((prefix) => store.watchPrefix(prefix, options));
+  const options = { from: revision + 1, signal, timeoutMs: Infinity, ...ON_LEADER };
+  const remaining = new Map(blockers.map((place) => [place.key, place]));
+  const prefixes = coveringPrefixes([...remaining.keys()]);
+  const watches = prefixes.map((prefix) => store.watchPrefix(prefix, options));
   try {
-    await Promise.all(watches.map((watch) => watch.ready()));
-    // An entry may have been deleted before the watches started.
-    if (!await areAllQueued(store, entries, options)) return;
     await Promise.race(watches.map(async (watch) => {
       for await (const { op, key } of watch) {
-        if (op !== "put" && keys.has(decoder.decode(key))) return;
+        if (op === "put" || !remaining.delete(decoder.decode(key))) continue;
+        if (isAdmitted([...remaining.values()], own.limit)) return;
       }
     }));
   } catch (error) {
@@ -512,11 +508,12 @@ async function waitInLockQueue(
   const key = queueKey(name, lease.id);
   const token = await joinQueue(store, lease, { ...request, signal });
   if (isBlocking) request.timeout = { timeoutMs: Infinity };
-  for (;;) {
+  for (let depth = 1;; depth = 2) {
     const position = await queuePosition(store, name, {
       key,
       token,
       limit,
+      depth,
       signal,
       ...request.timeout,
     });
@@ -524,7 +521,7 @@ async function waitInLockQueue(
     const { own, blockers } = position;
     if (blockers.length === 0) return lease.isFresh ? own : "late";
     if (!isBlocking) return null;
-    await waitForAnyDeletion(store, blockers, signal);
+    await waitForBlockers(store, position, signal);
   }
 }
 

@@ -95,6 +95,17 @@ describe("the queue of a semaphore", () => {
     assert.ok(work.events <= 5 * count, `${work.events} events`);
   });
 
+  it("wakes each waiter at most twice if the holders leave in reverse order", async () => {
+    const limit = 12;
+    const world = await contenders(Array(2 * limit).fill(limit));
+    const work = countWork(world.user.store);
+    for (let number = limit; number >= 1; number -= 1) {
+      const holders = await world.release(number);
+      assert.deepEqual([holders.length, holders.at(-1)], [limit, 2 * limit + 1 - number]);
+    }
+    assert.ok(work.listings <= 2 * limit, `${work.listings} listings`);
+  });
+
   it("wakes only the waiters directly after a waiter that leaves, and admits none of them", async () => {
     const world = await contenders(Array(10).fill(2));
     const { store } = world.user;
@@ -109,19 +120,17 @@ describe("the queue of a semaphore", () => {
   it("notices an entry that is deleted just before the watches start", async () => {
     const world = await contenders([2, 2]);
     const { store } = world.user;
-    const watchPrefix = store.watchPrefix.bind(store);
-    store.watchPrefix = (prefix, options) => {
-      const watch = watchPrefix(prefix, options);
-      const ready = watch.ready.bind(watch);
-      watch.ready = () => world.locks.get(1)!.release().then(ready);
-      return watch;
+    const transaction = store.transaction.bind(store);
+    store.transaction = async (request, options) => {
+      const result = await transaction(request, options);
+      if (request.then?.some((step) => "list" in step)) await world.locks.get(1)!.release();
+      return result;
     };
     await world.join([2]);
     assert.ok(world.locks.has(3));
   });
 
   it("uses few watches for a large limit, and still notices each holder that leaves", async () => {
-    // More entries than one transaction can compare.
     const limit = 130;
     const world = await contenders(Array(limit).fill(limit));
     const work = countWork(world.user.store);
