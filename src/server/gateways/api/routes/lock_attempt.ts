@@ -14,14 +14,13 @@
  *
  * @module
  */
-import { isSameBytes } from "../../../../base/bytes.ts";
 import { toBytes } from "../../../../base/checks.ts";
 import { API_LOCK_CLEANUP_MS_MAX } from "../../../../base/limits.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KeyValueClient } from "../../../../client/key_value/key_value_client.ts";
 import { ConditionFailedError } from "../../../../client/key_value/key_value_response.ts";
 import { type LockPlace, queueKey, queuePosition } from "../../../../client/recipes/lock.ts";
-import { prefixRange } from "../../../../client/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import { decodeKvResult, encodeKvWatch } from "../../../../wire/key_value/kv_codec.ts";
 import {
   errorToProblem,
@@ -172,40 +171,38 @@ export class LockAttempt {
 
   /** Waits until the predecessor or this entry is deleted. May return earlier. */
   async #untilDeleted(ahead: LockPlace): Promise<void> {
-    const { store, name } = this.#options;
+    const { store } = this.#options;
     const entries = [ahead, { key: this.#key, token: this.#fencingToken }];
-    const keys = entries.map(({ key }) => toBytes(key));
     const woken = new Promise<void>((resolve) => this.#wake = resolve);
-    const wake = this.#wake;
-    // One watch covers both keys, so that a waiter uses as many watches as `raft lock`.
+    // A watch of the whole queue would deliver each release to every waiter.
+    const watches = entries.map(({ key }) => this.#watchDeletion(key, this.#wake));
+    try {
+      await Promise.all(watches.map(({ started }) => started));
+      // An entry may have been deleted before the watches started.
+      const compare = entries.map(({ key, token }) => ({ key, createRevision: token }));
+      if ((await store.transaction({ compare })).succeeded) await woken;
+    } finally {
+      for (const { cancel } of watches) cancel();
+    }
+  }
+
+  #watchDeletion(key: string, wake: () => void): ReturnType<RouteCall["cluster"]["watch"]> {
     const watch = encodeKvWatch({
-      keys: prefixRange(toBytes(`${name}/`)),
+      keys: singleKeyRange(toBytes(key)),
       from: 0,
       withPrevious: false,
       withoutPuts: true,
       withoutDeletes: false,
     });
-    const { started, cancel } = this.#call.cluster.watch({
-      watch,
-      freshness: requestedFreshness({}),
-    }, {
+    return this.#call.cluster.watch({ watch, freshness: requestedFreshness({}) }, {
       canAcceptMore: true,
       notify(bytes) {
         const result = decodeKvResult(bytes);
-        if (result.type !== "changes") return wake();
-        if (result.changes.some(({ key }) => keys.some((one) => isSameBytes(one, key)))) wake();
+        if (result.type !== "changes" || result.changes.length > 0) wake();
       },
       keepAlive: () => {},
       failed: wake,
     });
-    try {
-      await started;
-      // An entry may have been deleted before the watch started.
-      const compare = entries.map(({ key, token }) => ({ key, createRevision: token }));
-      if ((await store.transaction({ compare })).succeeded) await woken;
-    } finally {
-      cancel();
-    }
   }
 
   async #giveUp(error: unknown): Promise<never> {

@@ -1,13 +1,17 @@
 /** Interleaves the cluster calls of several attempts that share one queue entry. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { toBytes } from "../../../../../src/base/checks.ts";
 import { FORMAT_MAX } from "../../../../../src/base/types.ts";
+import { isInRange } from "../../../../../src/client/key_value/key_range.ts";
 import { KeyValueClient } from "../../../../../src/client/key_value/key_value_client.ts";
 import { lockPlaces, queueKey } from "../../../../../src/client/recipes/lock.ts";
 import { KeyValueStore } from "../../../../../src/stores/key_value/key_value_store.ts";
 import { LockAttempt } from "../../../../../src/server/gateways/api/routes/lock_attempt.ts";
 import { Problem } from "../../../../../src/server/gateways/api/problems.ts";
 import type { RouteCall } from "../../../../../src/server/gateways/api/route.ts";
+import { decodeKvWatch } from "../../../../../src/wire/key_value/kv_codec.ts";
+import type { KvKeys } from "../../../../../src/wire/key_value/kv_messages.ts";
 import { fc } from "../../../../kit/fast_check.ts";
 import { ManualClock } from "../../../../kit/manual_clock.ts";
 import { valuesOf } from "../../../../kit/slice.ts";
@@ -49,6 +53,25 @@ function createCall(exchange: { state: string }): RouteCall {
 const value = new Uint8Array(0);
 
 describe("LockAttempt", () => {
+  it("lets at most two waiters watch each entry of a queue", async () => {
+    const store = createStore()();
+    const watched: KvKeys[] = [];
+    const watch = (request: { watch: Uint8Array }) => {
+      watched.push(decodeKvWatch(request.watch).keys);
+      return { started: Promise.resolve(), cancel: () => {} };
+    };
+    for (let count = 0; count < 5; count += 1) {
+      const { id: leaseId } = await store.grantLease(1000);
+      const call = { ...createCall({ state: "pending" }), cluster: { watch } };
+      const options = { store, name: "a", leaseId, value, waitMs: 1000 };
+      void new LockAttempt(call as unknown as RouteCall, options).acquire();
+      await drainMicrotasks();
+    }
+    const watchCounts = (await lockPlaces(store, "a"))
+      .map(({ key }) => watched.filter((keys) => isInRange(toBytes(key), keys)).length);
+    assert.deepEqual(watchCounts, [1, 2, 2, 2, 1]);
+  });
+
   it("never deletes a queue entry after its fencing token was returned to a client", async () => {
     // The steps 0 to 2 run one call of that attempt. Step 3 ends the predecessor.
     const steps = fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 3 })), { size: "medium" });
