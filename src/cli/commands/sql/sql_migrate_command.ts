@@ -17,12 +17,20 @@ import {
   HISTORY_TABLE,
   pendingOf,
   readHistory,
+  readLastId,
   recordOf,
   refusal,
 } from "./migrate/migration_history.ts";
 import { runScript } from "./script/run_script.ts";
 import { asFailure } from "./sql_failure.ts";
-import { connectSql, queryOn, scriptCallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
+import {
+  connectSql,
+  type Query,
+  queryOn,
+  scriptCallOptions,
+  type SendCall,
+  SqlStream,
+} from "./sql_stream.ts";
 import { addedStatement, readStatements } from "./statement_reader.ts";
 
 export const sqlMigrate = declareCommand({
@@ -95,8 +103,8 @@ class Migrator {
   async applyPending(): Promise<CommandResult> {
     try {
       let history = await this.#readHistory();
-      for (let next; (next = pendingOf(this.#files, history)[0]) !== undefined;) {
-        history = await this.#apply(next, history);
+      for (let pending; (pending = pendingOf(this.#files, history)).length > 0;) {
+        history = await this.#apply(pending, history.lastId);
       }
     } catch (error) {
       throw withMigrationAdvice(asFailure(error), this.#applied);
@@ -106,12 +114,27 @@ class Migrator {
     return { document: { applied }, text, hasOnlyRead: applied.length === 0 };
   }
 
+  /** Applies the files as long as each one adds the last record. Returns the new history. */
+  async #apply(files: readonly Migration[], lastId: number): Promise<History> {
+    for (const file of files) {
+      const failure = await this.#run(recordOf(file, lastId), file).then(() => null, asFailure);
+      if (failure !== null) return await this.#resolve(file, lastId, failure);
+      this.#report(file);
+      const foundId = await readLastId(this.#newQuery()).catch(() => null);
+      if (foundId !== lastId + 1) return await this.#resolve(file, lastId, null);
+      lastId = foundId;
+    }
+    return await this.#readHistory();
+  }
+
   /** Returns the new history. A failure does not count if another deployment has made progress. */
-  async #apply(file: Migration, history: History): Promise<History> {
-    const failure = await this.#run(recordOf(file, history), file).then(() => null, asFailure);
-    if (failure === null) this.#report(file);
+  async #resolve(
+    file: Migration,
+    lastId: number,
+    failure: CommandFailure | null,
+  ): Promise<History> {
     const later = await this.#readHistory().catch((error) => Promise.reject(failure ?? error));
-    if (later.lastId <= history.lastId) {
+    if (later.lastId <= lastId) {
       if (failure === null) throw refusal(`The migration ${file.name} has removed its own record`);
       const why = [...failure.why, `the failed migration is ${file.name}`];
       throw new CommandFailure(failure.message, { ...failure, why });
@@ -129,9 +152,13 @@ class Migrator {
     if (!this.#context.globals.quiet) this.#context.show(`applied ${printableLines(name)}`);
   }
 
-  /** Opens a new stream, because a failure may have ended the previous one. */
   #readHistory(): Promise<History> {
-    return readHistory(queryOn(new SqlStream(this.#send), () => scriptCallOptions(this.#context)));
+    return readHistory(this.#newQuery());
+  }
+
+  /** Opens a new stream, because a failure may have ended the previous one. */
+  #newQuery(): Query {
+    return queryOn(new SqlStream(this.#send), () => scriptCallOptions(this.#context));
   }
 
   async #run(record: readonly string[], file?: Migration): Promise<void> {

@@ -28,6 +28,7 @@ export class Bench {
   readonly folder = fs.mkdtempSync(join(tmpdir(), "raft-sql-"));
   address = "";
   callCount = 0;
+  replyBytes = 0;
   lostWord = "LOST";
   /** If false, the question about a lost reply fails. */
   answersQuestions = false;
@@ -58,6 +59,7 @@ export class Bench {
       const reply = await send(call, options);
       if (decodeNotRun(reply) !== null) return reply;
       this.callCount += 1;
+      this.replyBytes += reply.length;
       // A stamp has random letters, so it can contain the word by chance.
       const withoutStamp = new TextDecoder().decode(call).replace(/"stamp":"[^"]*"/, "");
       if (!withoutStamp.includes(this.lostWord)) return reply;

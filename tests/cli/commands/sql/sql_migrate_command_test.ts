@@ -93,6 +93,32 @@ describe("raft sql migrate", () => {
     assert.equal(await bench.sql("SELECT a FROM n"), "20\n");
   });
 
+  testMigrate("receives no more for each file after a long history", async (migrate, bench) => {
+    const files: Record<string, string> = { ...START };
+    const bytesForNext = async (count: number): Promise<number> => {
+      const names = Array.from({ length: count }, (_, at) => Object.keys(files).length + 1 + at);
+      for (const name of names) files[`${name}.sql`] = "UPDATE n SET a = 1";
+      bench.replyBytes = 0;
+      assert.deepEqual(await migrate(files), { applied: names.map(String) });
+      return bench.replyBytes / count;
+    };
+    await migrate(files);
+    const [few, many] = [await bytesForNext(5), await bytesForNext(40)];
+    assert.ok(many <= 1.25 * few, `the bytes for each file grew from ${few} to ${many}`);
+  });
+
+  testMigrate("stops after a file that removes its own record", async (migrate, bench) => {
+    for (
+      const removal of ["DELETE FROM _raft_migrations WHERE id = 2", "DROP TABLE _raft_migrations"]
+    ) {
+      assert.equal(
+        await migrate({ ...START, "2.sql": removal, "3.sql": DOUBLE }),
+        ExitCode.refused,
+      );
+      assert.equal(await bench.sql("SELECT a FROM n"), "5\n");
+    }
+  });
+
   testMigrate("refuses a changed file, and a new one out of order", async (migrate, bench) => {
     await migrate({ ...START, "3.sql": DOUBLE });
     const refused = [

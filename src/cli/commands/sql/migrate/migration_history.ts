@@ -40,12 +40,17 @@ export async function readHistory(query: Query): Promise<History> {
   };
 }
 
+/** Returns the id of the last record, without reading the others. */
+export async function readLastId(query: Query): Promise<number> {
+  return Number((await query(`SELECT max(id) FROM ${HISTORY_TABLE}`)).flat()[0]);
+}
+
 /**
- * Returns the statements that record a migration. Its id follows the last one of `history`. They
+ * Returns the statements that record a migration. Its id follows the last known one. They
  * therefore fail if another deployment was faster, or if an earlier attempt has committed after all.
  */
-export function recordOf({ name, checksum }: Migration, history: History): string[] {
-  return [CREATE_TABLE, `${INSERT} (${history.lastId + 1}, ${quoteString(name)}, '${checksum}')`];
+export function recordOf({ name, checksum }: Migration, lastId: number): string[] {
+  return [CREATE_TABLE, `${INSERT} (${lastId + 1}, ${quoteString(name)}, '${checksum}')`];
 }
 
 /** Returns the statements that record these files as applied, and accept their current contents. */
