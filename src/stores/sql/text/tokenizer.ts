@@ -90,10 +90,11 @@ export interface StatementSpan {
 
 const TRIGGER_HEAD = /^(explain (query plan )?)?create (temp(orary)? )?trigger $/i;
 /**
- * The rest of a typical statement of a dump, up to its semicolon. It has no comment, no named
- * parameter and no space at its end, so only its quotes matter.
+ * The rest of a typical statement of a dump, up to its semicolon or the end of the text. It has no
+ * comment, no named parameter and no space at its end, so only its quotes matter.
  */
-const PLAIN_REST = /[^;'"`[:@$#/-]*(?:(?:'[^']*'|"[^"]*"|-(?!-))[^;'"`[:@$#/-]*){0,500}(?<!\s);/y;
+const PLAIN_REST =
+  /[^;'"`[:@$#/-]*(?:(?:'[^']*'|"[^"]*"|-(?!-))[^;'"`[:@$#/-]*){0,500}(?<!\s)(?=;|$)/y;
 
 /**
  * Returns the position of the next statement from the offset `from`. Returns null if only spaces,
@@ -109,8 +110,9 @@ export function findStatement(sql: string, from: number): StatementSpan | null {
   PLAIN_REST.lastIndex = tokens.end;
   const mayBeTrigger = /^(create|explain)$/i.test(token);
   if (!mayBeTrigger && PLAIN_REST.test(sql)) {
-    const next = PLAIN_REST.lastIndex;
-    return { start, end: next - 1, next, hasSemicolon: true };
+    const end = PLAIN_REST.lastIndex;
+    const hasSemicolon = end < sql.length;
+    return { start, end, next: hasSemicolon ? end + 1 : end, hasSemicolon };
   }
   let [end, head, previous, isInTrigger] = [start, "", "", false];
   for (; token !== "" && (token !== ";" || isInTrigger); previous = token, token = tokens.next()) {

@@ -61,6 +61,14 @@ describe("the SQL parser", () => {
     assert.ok(withoutLiterals("1,".repeat(1_000), 100).length < 110);
   });
 
+  it("ends a statement without a semicolon at its last token", () => {
+    for (const rest of ["", " ", "\ufeff", "-- ;", "/* ; */"]) {
+      const sql = `SELECT ';'${rest}`;
+      const expected = { start: 0, end: 10, next: sql.length, hasSemicolon: false };
+      assert.deepEqual(findStatement(sql, 0), expected);
+    }
+  });
+
   it("ends a statement where SQLite does", { skip }, async () => {
     const database = open();
     database.exec("CREATE TABLE t (a)");
