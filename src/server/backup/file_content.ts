@@ -36,22 +36,44 @@ export async function* inSlices(
   }
 }
 
+/** Requests the next item while the consumer handles the current one. */
+export async function* oneAhead<Item>(
+  items: AsyncGenerator<Item, void>,
+): AsyncGenerator<Item, void> {
+  try {
+    let next = items.next();
+    for (let item = await next; !item.done; item = await next) {
+      next = items.next();
+      // The request can fail before it is awaited.
+      next.catch(() => {});
+      yield item.value;
+    }
+  } finally {
+    await items.return();
+  }
+}
+
 /**
  * Yields the content in parts of `bytesMax` bytes, of which the last may be shorter. The last part
- * is yielded only after the content has ended without an error. The buffer is reused, so each part
- * is valid only until the next part is requested.
+ * is yielded only after the content has ended without an error. The buffers are reused in turn, so
+ * each part is valid only until `bufferCount` further parts have been requested.
  */
 export async function* inParts(
   { chunks, totalBytes }: FileContent,
   bytesMax: number,
+  bufferCount = 1,
 ): AsyncGenerator<Uint8Array, void> {
   const bytes = Math.max(1, Math.min(bytesMax, totalBytes));
-  const part = new Uint8Array(bytes);
+  const buffers: Uint8Array[] = [];
+  let number = 0;
+  const nextBuffer = (): Uint8Array => buffers[number++ % bufferCount] ??= new Uint8Array(bytes);
+  let part = nextBuffer();
   let filled = 0;
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length;) {
       if (filled === bytes) {
         yield part;
+        part = nextBuffer();
         filled = 0;
       }
       const taken = chunk.subarray(at, at + bytes - filled);

@@ -37,7 +37,7 @@ import {
 } from "./destination/backup_names.ts";
 import type { DestinationIo } from "./destination/destination.ts";
 import { writeProtected } from "./destination/encryption_marker.ts";
-import { type FileContent, inSlices } from "./file_content.ts";
+import { type FileContent, inSlices, oneAhead } from "./file_content.ts";
 import { findForeignBackup, ForeignBackupError } from "./destination/foreign_backups.ts";
 import {
   backupsWithinPeriod,
@@ -252,7 +252,7 @@ export async function readAndVerify(
   try {
     const first = await readBlock(io, backup, 0);
     const label = labelOfBackup(first);
-    const stored = addingTo(sum, inSlices(readBlocks(io, backup, first), clock));
+    const stored = addingTo(sum, inSlices(oneAhead(readBlocks(io, backup, first)), clock));
     const plain = label === null ? stored : decryptBackup(io, { backup, label, stored });
     for await (const bytes of plain) {
       scanner.push(bytes);

@@ -45,8 +45,7 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
   for (let isDone = false; !isDone;) {
     isDone = writeForTimeSlice(writer, { slice, chunks });
     if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) {
-      await writer.sync();
-      await slice.yieldNow();
+      await slice.waitFor(writer.sync());
     } else if (!isDone) await (chunks.isUrgent ? slice.yieldNow() : slice.sleep());
     if (isStopped()) throw new StorageError("Cannot write the snapshot: the node is stopping");
   }
@@ -186,6 +185,8 @@ export class TimeSlice {
   readonly #clock: Clock;
   #startMs: number;
   #bytes = 0;
+  /** The part of the last wait that has not replaced a sleep yet. */
+  #waitedMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -204,12 +205,22 @@ export class TimeSlice {
     this.#beginSlice();
   }
 
+  /** Waits for I/O, then starts the next slice. The CPU was free, so later sleeps are shorter. */
+  async waitFor(io: Promise<void>): Promise<void> {
+    const startMs = this.#clock.nowMs();
+    await io;
+    this.#waitedMs = this.#clock.nowMs() - startMs;
+    await this.yieldNow();
+  }
+
   /**
    * Like `yieldNow`, but for background work: sleeps for twice as long as the slice took. If the CPU is
    * busy, slices take longer, so the sleeps get longer too.
    */
   async sleep(): Promise<void> {
-    const sleepMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
+    const dueMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
+    const sleepMs = dueMs - this.#waitedMs;
+    this.#waitedMs = Math.max(0, -sleepMs);
     if (sleepMs < SLEEP_MS_MIN) return await this.yieldNow();
     await sleep(this.#clock, sleepMs);
     this.#beginSlice();

@@ -20,7 +20,7 @@ import {
   type StoredFile,
   throwIfAborted,
 } from "./destination.ts";
-import { type FileContent, inParts } from "../file_content.ts";
+import { type FileContent, inParts, oneAhead } from "../file_content.ts";
 import { SavedFile } from "./saved_file.ts";
 import { isFileMissing } from "../../../core/storage/storage_errors.ts";
 
@@ -126,7 +126,8 @@ export class FolderDestination implements Destination {
         }
         file = await SavedFile.create(this.#runtime, options);
       });
-      for await (const part of inParts(content, WRITE_BYTES)) {
+      // One buffer is filled while the other is written.
+      for await (const part of oneAhead(inParts(content, WRITE_BYTES, 2))) {
         await this.#callWithTimeout(signal, () => file!.write(part));
       }
       await this.#callWithTimeout(signal, () => file!.finish());
