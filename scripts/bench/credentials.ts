@@ -11,6 +11,8 @@ import { join } from "node:path";
 import process from "node:process";
 import { binaryPath } from "./repository.ts";
 
+export const CLUSTER_NAME = "bench";
+
 let folder: string | undefined;
 
 function pathOf(name: string): string {
@@ -42,7 +44,7 @@ export function httpCredentials(): HttpCredentials {
   const secret = ["--secret-file", secretFile()];
   const caFile = pathOf("ca.crt");
   writeFileSync(caFile, runRaft("secret", "ca", ...secret));
-  const claims = ["app", "--role", "writer", "--cluster", "bench"];
+  const claims = ["app", "--role", "writer", "--cluster", CLUSTER_NAME];
   const token = runRaft("tls", "token", ...claims, "-q", ...secret);
   return { authToken: token.trim(), caFile };
 }

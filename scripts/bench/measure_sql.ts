@@ -34,9 +34,11 @@
  * its child processes, of those children alone, and of both followers. It also shows the first
  * seconds of the warm-up. Only the first load starts on new processes.
  *
- * --data follows the life of a database of that size, on three nodes in TMPDIR. It needs sqlite3.
- * A second process reads on the leader, reads on a follower, and writes, each up to --rate times per
- * second. The exit code is 1 after a wrong row, a report of damage, an unplanned election or a
+ * --data follows the life of a database of that size, on three nodes in TMPDIR, with a secret. It
+ * needs sqlite3. A second process reads on the leader, reads on a follower, and writes, each up to
+ * --rate times per second.
+ *
+ * The exit code is 1 after a wrong row, a report of damage, an unplanned election or a
  * failed request. Only a write that waits for a migration may fail, with QUEUE_TIMEOUT. The steps
  * run in this order:
  *   import          raft sql import; every run begins with this step or the next one

@@ -6,11 +6,11 @@
  */
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { runBatch } from "./run_batch.ts";
+import { type HttpApi, runBatch } from "./run_batch.ts";
 
 /** One client, which sends one request at a time. */
 export interface ClientPlan {
-  readonly url: string;
+  readonly api: HttpApi;
   /** `:number` is replaced by a number that no other request has. */
   readonly sql: string;
   readonly perSecond: number;
@@ -35,7 +35,7 @@ async function runClient(plan: ClientPlan, stopped: AbortSignal): Promise<Client
   while (!stopped.aborted) {
     const number = ++lastNumber;
     const startMs = performance.now();
-    await runBatch(plan.url, [plan.sql.replace(":number", `${number}`)]).then(
+    await runBatch(plan.api, [plan.sql.replace(":number", `${number}`)]).then(
       () => report.acknowledged.push(number),
       (error) => report.errorCodes.push(error.code ?? error.message),
     );

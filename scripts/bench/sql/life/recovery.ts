@@ -66,7 +66,7 @@ export class Recovery {
   async #start(node: TestNode): Promise<number> {
     const servers = this.#servers;
     const hasRow = async (): Promise<boolean> =>
-      (await runBatch(servers.urlOf(node), ["SELECT id FROM documents LIMIT 1"])).length === 1;
+      (await runBatch(servers.apiOf(node), ["SELECT id FROM documents LIMIT 1"])).length === 1;
     const work = async (): Promise<void> => {
       servers.start(node);
       await servers.until("the first query", hasRow);
@@ -103,7 +103,7 @@ export class Recovery {
     const secondsBefore = processorSeconds(node.process.pid)!;
     const used = await this.#meter.measure({
       title,
-      clients: { writer: { url: servers.urlOf(node), sql, perSecond } },
+      clients: { writer: { api: servers.apiOf(node), sql, perSecond } },
       isContinued: true,
       work: () => servers.until("the backup", isVerified),
     });

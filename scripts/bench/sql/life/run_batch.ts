@@ -1,16 +1,26 @@
 /**
- * Sends SQL over HTTP without a retry or a time limit. `fetch` would cancel a long migration after
+ * Sends SQL over HTTPS without a retry or a time limit. `fetch` would cancel a long migration after
  * five minutes.
  *
  * @module
  */
-import { type IncomingMessage, request } from "node:http";
+import { readFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { request } from "node:https";
 import { json } from "node:stream/consumers";
 import type { Json } from "../../../../tests/e2e/kit/run_raft.ts";
 import { HranaError } from "../../../../tests/e2e/kit/sql_cluster.ts";
+import type { HttpCredentials } from "../../credentials.ts";
+
+export interface HttpApi extends HttpCredentials {
+  readonly url: string;
+}
 
 /** Stops at the first failure. Returns the first column of the last statement's rows. */
-export async function runBatch(url: string, statements: readonly string[]): Promise<string[]> {
+export async function runBatch(
+  { url, authToken, caFile }: HttpApi,
+  statements: readonly string[],
+): Promise<string[]> {
   const steps = statements.map((sql, at) => ({
     stmt: { sql },
     condition: at === 0 ? null : { type: "ok", step: at - 1 },
@@ -20,7 +30,8 @@ export async function runBatch(url: string, statements: readonly string[]): Prom
     ? { type: "execute", stmt: steps[0]!.stmt }
     : { type: "batch", batch: { steps } };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const options = { method: "POST", headers: { "content-type": "application/json" } };
+    const headers = { "content-type": "application/json", authorization: `Bearer ${authToken}` };
+    const options = { method: "POST", headers, ca: readFileSync(caFile, "utf8") };
     request(`${url}/v2/pipeline`, options, resolve).on("error", reject)
       .end(JSON.stringify({ requests: [work, { type: "close" }] }));
   });

@@ -1,5 +1,5 @@
 /**
- * The SQL servers of a database's life, with default settings. Servers are lost and replaced.
+ * The SQL servers of a database's life, with a secret and default settings. Servers are lost and replaced.
  *
  * @module
  */
@@ -10,17 +10,24 @@ import { RaftClient } from "../../../../mod.ts";
 import { findFreePorts } from "../../../../tests/e2e/kit/free_ports.ts";
 import { assertExit, resultOf, startRaft } from "../../../../tests/e2e/kit/run_raft.ts";
 import { TestNode } from "../../../../tests/e2e/kit/test_node.ts";
+import { CLUSTER_NAME, httpCredentials, secretFile } from "../../credentials.ts";
+import type { HttpApi } from "./run_batch.ts";
 import { Usage } from "./usage.ts";
 
 const WAIT_MAX_MS = 3_600_000;
 const POLL_MS = 100;
 const LOG_LINES_SHOWN = 30;
 
+function clusterVariables(): Record<string, string> {
+  return { RAFT_CLUSTER: CLUSTER_NAME, RAFT_SECRET_FILE: secretFile() };
+}
+
 export class Servers {
   readonly usage: Usage = new Usage();
   readonly #binary: string;
   readonly #folder: string;
-  readonly #urls = new Map<TestNode, string>();
+  readonly #apis = new Map<TestNode, HttpApi>();
+  readonly #credentials = httpCredentials();
   /** The nodes that should be running. */
   readonly #started = new Set<TestNode>();
   #client: RaftClient | null = null;
@@ -39,25 +46,30 @@ export class Servers {
   }
 
   get client(): RaftClient {
-    return this.#client ??= new RaftClient({ endpoints: this.endpoints, timeoutMs: 60_000 });
+    return this.#client ??= new RaftClient({
+      endpoints: this.endpoints,
+      timeoutMs: 60_000,
+      tls: { secretFile: secretFile() },
+    });
   }
 
-  urlOf(node: TestNode): string {
-    return this.#urls.get(node)!;
+  apiOf(node: TestNode): HttpApi {
+    return this.#apis.get(node)!;
   }
 
   /** Prepares a server with a new id, without starting it. */
   async create(): Promise<TestNode> {
     const [address, api] = (await findFreePorts(2)).map((port) => `127.0.0.1:${port}`);
     const node = new TestNode({
-      id: this.#urls.size + 1,
+      id: this.#apis.size + 1,
       address: address!,
       folder: this.#folder,
       // The test kit would replace the default election timeout.
       flags: ["--store", "sql", "--api", api!, "--election-timeout", "1s", "--log-format", "json"],
+      variables: clusterVariables(),
     });
     node.command = [this.#binary];
-    this.#urls.set(node, `http://${api}`);
+    this.#apis.set(node, { url: `https://${api}`, ...this.#credentials });
     this.usage.nodes.push(node);
     return node;
   }
@@ -85,7 +97,7 @@ export class Servers {
 
   /** The nodes that have ever logged a damaged page. Clients do not notice such a report. */
   get withDamage(): TestNode[] {
-    return [...this.#urls.keys()].filter(({ log }) => /sql_page_damaged|state_damaged/.test(log));
+    return [...this.#apis.keys()].filter(({ log }) => /sql_page_damaged|state_damaged/.test(log));
   }
 
   /** Returns the running nodes, with the leader first. */
@@ -97,7 +109,8 @@ export class Servers {
 
   /** Runs any program, which must succeed. */
   async run(program: string, ...args: string[]): Promise<void> {
-    const environment = this.#started.size > 0 ? { RAFT_ENDPOINTS: this.endpoints.join() } : {};
+    const endpoints = this.#started.size > 0 ? { RAFT_ENDPOINTS: this.endpoints.join() } : {};
+    const environment = { ...clusterVariables(), ...endpoints };
     const child = startRaft(args, { command: [program], environment });
     this.usage.commands.push(child);
     child.endInput();
@@ -139,7 +152,7 @@ export class Servers {
   }
 
   showLogs(): void {
-    for (const { id, log } of this.#urls.keys()) {
+    for (const { id, log } of this.#apis.keys()) {
       const lines = log.trimEnd().split("\n").slice(-LOG_LINES_SHOWN);
       console.error(lines.map((line) => `node ${id}: ${line}`).join("\n"));
     }

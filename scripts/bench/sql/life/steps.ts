@@ -71,7 +71,7 @@ export class Steps {
       killsLeader,
       work: async () => {
         await (killsLeader ? this.#interrupt(upload, 1 / 2, crash) : upload());
-        await runBatch(servers.urlOf(killsLeader ? second! : first), [FIRST_QUERY]);
+        await runBatch(servers.apiOf(killsLeader ? second! : first), [FIRST_QUERY]);
       },
       plain: () => this.#copy(),
     });
@@ -83,7 +83,7 @@ export class Steps {
       title,
       clients,
       isMigration: true,
-      work: () => runBatch(clients.leader.url, statements),
+      work: () => runBatch(clients.leader.api, statements),
       plain: () => this.sqlite3(statements),
     });
   }
@@ -101,7 +101,7 @@ export class Steps {
       clients,
       isMigration: true,
       // The pause is early, so a read that it sends to the leader would wait there for long.
-      work: () => this.#interrupt(() => runBatch(clients.leader.url, REBUILD), 1 / 4, pause),
+      work: () => this.#interrupt(() => runBatch(clients.leader.api, REBUILD), 1 / 4, pause),
       plain: () => this.sqlite3(REBUILD),
     });
   }
@@ -114,7 +114,7 @@ export class Steps {
       title: "update every row, 1 MiB at a time",
       clients,
       work: async () => {
-        for (const update of updates) await runBatch(clients.leader.url, [update]);
+        for (const update of updates) await runBatch(clients.leader.api, [update]);
       },
       plain: () => this.sqlite3(updates),
     });
@@ -143,7 +143,7 @@ export class Steps {
       work: async () => {
         await servers.kill(leader);
         const update = "UPDATE documents SET version = version + 1 WHERE id = 1";
-        await runBatch(clients.writer.url, [update]);
+        await runBatch(clients.writer.api, [update]);
       },
     });
     await this.#meter.measure({
@@ -200,7 +200,7 @@ export class Steps {
       work: async () => {
         servers.start(node);
         const hasRow = async (): Promise<boolean> =>
-          (await runBatch(servers.urlOf(node), [FIRST_QUERY])).length === 1;
+          (await runBatch(servers.apiOf(node), [FIRST_QUERY])).length === 1;
         await servers.until("the first query", hasRow);
       },
     });
@@ -216,7 +216,7 @@ export class Steps {
   async check(): Promise<void> {
     for (const node of this.#servers.running) {
       const select = async (sql: string): Promise<number[]> =>
-        (await runBatch(this.#servers.urlOf(node), [`SELECT ${sql}`])).map(Number);
+        (await runBatch(this.#servers.apiOf(node), [`SELECT ${sql}`])).map(Number);
       let intact = 0;
       for (const range of rangesOf(this.rowCount, CHECK_ROWS)) {
         intact += (await select(`count(*) FROM documents WHERE ${range} AND ${IS_INTACT}`))[0]!;
@@ -233,13 +233,13 @@ export class Steps {
   /** The clients never retry, so they avoid a node that the step will kill. */
   async #clients(avoided: TestNode | null = null): Promise<Required<Clients>> {
     const nodes = (await this.#servers.byRole()).filter((node) => node !== avoided);
-    const urls = nodes.map((node) => this.#servers.urlOf(node));
+    const apis = nodes.map((node) => this.#servers.apiOf(node));
     const { perSecond } = this.#settings;
     const sql = `SELECT title FROM documents WHERE id = :number * 7919 % ${this.rowCount} + 1`;
     return {
-      leader: { url: urls[0]!, perSecond, sql },
-      follower: { url: urls.at(-1)!, perSecond, sql },
-      writer: { url: urls[0]!, perSecond, sql: "INSERT INTO visits VALUES (:number)" },
+      leader: { api: apis[0]!, perSecond, sql },
+      follower: { api: apis.at(-1)!, perSecond, sql },
+      writer: { api: apis[0]!, perSecond, sql: "INSERT INTO visits VALUES (:number)" },
     };
   }
 
