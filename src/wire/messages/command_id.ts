@@ -87,13 +87,20 @@ export function requestIssueTimeMs(bytes: Uint8Array, offset = 0): LogTimeMs {
 
 export function formatRequestId(id: Uint8Array): string {
   assert(id.length === COMMAND_ID_BYTES, () => `a request id has ${id.length} bytes, expected 16`);
-  return PRINTED_PREFIX + id.toHex();
+  let text = PRINTED_PREFIX;
+  for (const byte of id) text += byte.toString(16).padStart(2, "0");
+  return text;
 }
 
 /** Returns null unless the text has the form that {@linkcode formatRequestId} produces. */
 export function parseRequestId(text: string): Uint8Array | null {
   if (!PRINTED_TEXT.test(text)) return null;
-  return Uint8Array.fromHex(text.slice(PRINTED_PREFIX.length));
+  const digits = text.slice(PRINTED_PREFIX.length);
+  const id = new Uint8Array(COMMAND_ID_BYTES);
+  for (let i = 0; i < COMMAND_ID_BYTES; i += 1) {
+    id[i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
+  }
+  return id;
 }
 
 export const SESSION_NONCE_BYTES = 8;
