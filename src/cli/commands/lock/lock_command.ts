@@ -47,9 +47,10 @@ export const lock = declareCommand({
     "the token and holds the lock until Ctrl-C, or until a piped standard input ends.\n\n" +
     "The command fails if no leader responds within --timeout, or within --wait if that is set. " +
     "Once it is in the queue, it keeps its position during any outage.\n\n" +
-    "If renewals fail for two thirds of --ttl, CMD gets SIGTERM, and is killed before another " +
-    "client can acquire the lock. CMD is also stopped if this process is killed. raft cannot " +
-    "stop a process of another user, so put sudo before raft, and not before CMD.\n\n" +
+    "The lock is renewed while CMD runs. If renewals fail for two thirds of --ttl, CMD gets " +
+    "SIGTERM, and is killed before another client can acquire the lock. CMD is also stopped if " +
+    "this process is killed. raft cannot stop a process of another user, so put sudo before " +
+    "raft, and not before CMD.\n\n" +
     "Under nohup, CMD ignores a hangup, unless raft runs on Node. CMD inherits the descriptors " +
     "that its arguments name, as <(…) does. With the binary for Linux, it inherits all.\n\n" +
     "The exit code is that of CMD. It is 123 if the lock was lost, 124 if it was not acquired, " +

@@ -411,8 +411,8 @@ export const logRepair = declareCommand({
     "with code 10. A node removes a torn tail (an incomplete, unacknowledged write) by itself " +
     "when it starts.\n\n" +
     "Warning: a damaged tail may have been acknowledged, so truncating it can lose committed " +
-    "writes, and needs --confirm. Do it only if no other copy exists. While the cluster has a " +
-    "quorum, use raft recover rejoin instead.",
+    "writes. The command therefore also needs --confirm. Do it only if no other copy exists. " +
+    "While the cluster has a quorum, use raft recover rejoin instead.",
   examples: {
     "raft log repair /var/lib/raft --truncate-tail":
       "show what truncating would lose, and change nothing",
