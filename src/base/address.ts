@@ -54,12 +54,6 @@ export function isHostName(text: string): boolean {
   return /^[\w.-]+$/.test(text);
 }
 
-/** Returns an IPv6 address without brackets and without a zone, or null for any other text. */
-export function bareIpv6(text: string): string | null {
-  const address = text.replace(/^\[(.*)\]$/, "$1").replace(/%.*/, "");
-  return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? address : null;
-}
-
 export function withoutFinalDot(host: string): string {
   return host.replace(/\.$/, "");
 }

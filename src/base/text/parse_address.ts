@@ -174,3 +174,9 @@ export function parsePeers(text: string): Peer[] {
   }
   return peers.sort((a, b) => a.id - b.id);
 }
+
+/** Returns an IPv6 address without brackets and without a zone, or null for any other text. */
+export function bareIpv6(text: string): string | null {
+  const address = text.replace(/^\[(.*)\]$/, "$1").replace(/%.*/, "");
+  return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? address : null;
+}

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { bareIpv6, withoutFinalDot } from "../../../base/address.ts";
+import { withoutFinalDot } from "../../../base/address.ts";
+import { bareIpv6 } from "../../../base/text/parse_address.ts";
 import type { Routes } from "../../../base/runtime/runtime.ts";
 import type { ServerIssuer } from "../../../wire/security/secret_reader.ts";
 
