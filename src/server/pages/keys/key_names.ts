@@ -24,12 +24,21 @@ const REMEMBERED_BYTES_MAX = 8 * 1024 * 1024;
 const TRAIL_LEVELS_MAX = 8;
 const SLASH = 0x2f;
 
+/** In these scripts, a joiner selects the shape of a letter. In the others, it is invisible. */
+const JOINING_SCRIPTS = "Arab Beng Deva Gujr Guru Knda Mlym Mong Orya Sinh Syrc Taml Telu".split(
+  " ",
+);
+const JOINING_CHARACTERS = JOINING_SCRIPTS.map((script) => `\\p{scx=${script}}`).join("");
+
 /**
  * Backslashes, invisible characters, and spaces at either end of a level. The group matches what
- * is not escaped: a whole emoji, and a joiner in a non-Latin word, which selects a letter's shape.
+ * is not escaped: a whole emoji, and a joiner after a letter whose shape it selects.
  */
-const ESCAPED_IN_KEYS =
-  /(\p{RGI_Emoji}|(?<=[[\p{L}\p{M}]--\p{sc=Latin}--\p{DI}])\p{Join_C})|[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|\/) | (?=\/|$)/gv;
+const ESCAPED_IN_KEYS = new RegExp(
+  String
+    .raw`(\p{RGI_Emoji}|(?<=[[\p{L}\p{M}]&&[${JOINING_CHARACTERS}]&&\P{scx=Latn}&&\P{DI}])\p{Join_C})|[\\\p{C}\p{DI}]|(?! )\p{Z}|(?<=^|/) | (?=/|$)`,
+  "gv",
+);
 
 /** Invalid bytes, and characters that are not text or that reorder it. Line breaks are kept. */
 const ESCAPED_IN_VALUES = /(?![\n\t])[\p{Cc}\p{Cs}\p{Bidi_Control}]/gu;

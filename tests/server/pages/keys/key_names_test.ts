@@ -46,9 +46,12 @@ describe("the names of keys", () => {
   });
 
   it("keep a joiner only in a word whose script needs it", () => {
-    const words = ["می\u200cخواهم", "क्\u200dष"];
+    const words = ["می\u200cخواهم", "خانه\u0654\u200cها", "क्\u200dष"];
     assert.deepEqual(words.map((word) => keyText(bytesOf(word))), words);
     assert.equal(keyText(bytesOf("a\u200cb/\u200c")), "a\\xe2\\x80\\x8cb/\\xe2\\x80\\x8c");
+    for (const letter of ["д", "管", "\u06f1", "e\u0301"]) {
+      assert.equal(keyText(bytesOf(`${letter}\u200d`)), `${letter}\\xe2\\x80\\x8d`);
+    }
   });
 
   it("reject a malformed escape, and a long name that is no longer remembered", () => {
