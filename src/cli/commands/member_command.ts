@@ -57,23 +57,30 @@ async function changeVote(
   return { wasVoter, document: { id, configurationIndex } };
 }
 
-function startCommand(
+/** Returns how to start a new member: a command, or the options for an embedded node as JSON. */
+function startAdvice(
   context: CommandContext,
-  { clusterName, members, runsSql, secret }: Membership,
-  { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
-): string {
+  { clusterName, members, runsSql, isEmbedded, secret }: Membership,
+  { id, address, flags }: { id: NodeId; address: Address; flags: "" | " --learner" | " --witness" },
+): { next: string; notes: string[] } {
   const join = members.filter((member) => member.id !== id).map((member) => member.address);
+  // A witness runs no application code, so the command can start it in any cluster.
+  const isWitness = flags === " --witness";
+  if (isEmbedded && !isWitness) {
+    const formation = { kind: "join", endpoints: join, learner: flags === " --learner" };
+    const next = JSON.stringify({ nodeId: id, listen: address, formation });
+    const note = "next, start the application there, with these options for Raft.start:";
+    const rest = "copy the other options from an existing node, including the cluster's name";
+    return { next, notes: [`${note}\n  ${next}`, rest] };
+  }
   const plain = `raft start --id ${id} --listen ${shellQuote(address)} ` +
     `--join ${shellQuote(join.join(","))}${flags}` +
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${shellQuote(clusterName)}`);
   const command = runsSql ? withSqlStore(plain) : plain;
   const usesTls = context.connection.tls !== undefined || secret !== undefined;
-  return usesTls ? withTlsFlags(command, credentialFlags(secret)) : command;
-}
-
-function startNotes(command: string, isWitness: boolean): string[] {
-  const start = `next, run this on the new node's machine:\n  ${command}`;
-  return isWitness ? [start] : [start, COPY_SETTINGS_FIX];
+  const next = usesTls ? withTlsFlags(command, credentialFlags(secret)) : command;
+  const start = `next, run this on the new node's machine:\n  ${next}`;
+  return { next, notes: isWitness ? [start] : [start, COPY_SETTINGS_FIX] };
 }
 
 export const memberLs = declareCommand({
@@ -126,7 +133,7 @@ export const memberAdd = declareCommand({
   isWrite: true,
   summary: "Add a node, first as a learner",
   description: "The node becomes a voter once it has caught up, so a wrong address cannot cause " +
-    "a loss of quorum. Start the node with the command that is printed. A node that starts with " +
+    "a loss of quorum. Start the node as the printed advice shows. A node that starts with " +
     "--join adds itself, and does not need this command.",
   examples: {
     "raft member add 4 10.0.0.4:7238": "add node 4, which becomes a voter once it has caught up",
@@ -160,14 +167,14 @@ export const memberAdd = declareCommand({
       memberChange(learner ? "addLearner" : witness ? "addWitness" : "add", id, address),
     ];
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startCommand(context, membership, { id, address, flags });
+    const { next, notes } = startAdvice(context, membership, { id, address, flags });
     const becomes = learner ? "" : ", and becomes a voter once it has caught up";
     return {
       document: { id, address, voter: known?.voter ?? false, configurationIndex, next },
       text: known === undefined
         ? `node ${id} at ${address} is ${witness ? WITNESS_NOW : `now a learner${becomes}`}`
         : `node ${id} at ${address} is already a member`,
-      notes: known === undefined ? startNotes(next, witness) : [],
+      notes: known === undefined ? notes : [],
     };
   },
 });
@@ -290,7 +297,7 @@ export const memberReplace = declareCommand({
     // witness, even during joint consensus.
     if (isWitness) await changeMembers(context, { membership, changes: changes.splice(0, 1) });
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startCommand(context, others, {
+    const { next, notes } = startAdvice(context, others, {
       id,
       address,
       flags: isWitness ? " --witness" : "",
@@ -304,7 +311,7 @@ export const memberReplace = declareCommand({
       notes: [
         ...isWitness ? [] : witnessNotes(membership, old),
         ...await lockOutNotes(context, removed),
-        ...startNotes(next, isWitness),
+        ...notes,
       ],
     };
   },

@@ -103,6 +103,20 @@ describe("raft member add", () => {
     assert.match(document.next, /--learner --cluster blue$/);
   });
 
+  it("prints the library's options if the cluster's nodes are embedded", async () => {
+    const cluster = new FakeCluster();
+    cluster.membership = { ...cluster.membership, isEmbedded: true };
+    const { ran, document } = await json(["member", "add", "4", "127.0.0.1:7268"], cluster);
+    const endpoints = ["127.0.0.1:7238", "127.0.0.1:7248", "127.0.0.1:7258"];
+    assert.deepEqual(JSON.parse(document.next), {
+      nodeId: 4,
+      listen: "127.0.0.1:7268",
+      formation: { kind: "join", endpoints, learner: false },
+    });
+    assert.ok(ran.errors.includes(document.next));
+    assert.doesNotMatch(ran.errors, /raft start/);
+  });
+
   it("is idempotent", async () => {
     const ran = await runVirtualLine("member add 2 127.0.0.1:7248");
     assert.equal(ran.exit, 0);

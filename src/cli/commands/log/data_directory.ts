@@ -17,6 +17,7 @@ import {
   verifyDirectory,
   type VerifyOptions,
 } from "../../../server/inspection/verify_directory.ts";
+import { NO_DIRECTORY_FIX } from "../../../core/storage/storage_advice.ts";
 import { isFileMissing } from "../../../core/storage/storage_errors.ts";
 import { verifyPageFiles } from "../../../stores/sql/pages/verify_page_files.ts";
 import { shellPath } from "../../bytes_text.ts";
@@ -39,7 +40,7 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
     throw new CommandFailure(`Cannot find the data directory "${path}"`, {
       exit: ExitCode.notFound,
       why: [error.message],
-      fix: ["use the directory that was passed to raft start --data"],
+      fix: [NO_DIRECTORY_FIX],
       cause: error,
     });
   });

@@ -174,7 +174,7 @@ export class DataDirectory {
   #isLogNew: boolean;
   #isClosed = false;
 
-  /** Takes ownership of a held lock. Use {@linkcode openDataDirectory} instead. */
+  /** Takes ownership of a held lock. A node opens its directory by itself. */
   constructor(
     own: OwnDirectory,
     parts: {

@@ -28,7 +28,7 @@ export class ClockSettings {
   #wallOffsetMs = 0;
   /**
    * The maximum random delay added to each timer. Deferred callbacks are delayed too, by at most
-   * {@linkcode BUSY_TURN_MS_MAX}.
+   * 10 ms.
    */
   latenessMs = 0;
   /** If set, the next batch of handlers is reported as interrupted, after this much CPU time. */
