@@ -1,6 +1,7 @@
 /**
  * Compares random scripts with local SQLite. A script that SQLite accepts must give the same rows
- * and output, or fail and change nothing. It may fail only if it has turned foreign keys off.
+ * and output, or fail and change nothing. It may fail only if it has turned foreign keys off, or if
+ * SQLite has committed a violation. SQLite forgets those at `PRAGMA defer_foreign_keys = false`.
  */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
@@ -102,7 +103,8 @@ function runLocally(setUp: string, steps: readonly string[]) {
       else database.exec(step);
     }
     const rows = SELECT_ALL.map(select).join("");
-    return { output, rows, isInTransaction: database.isTransaction };
+    const violatesKeys = select("PRAGMA foreign_key_check") !== "";
+    return { output, rows, violatesKeys, isInTransaction: database.isTransaction };
   };
   const result = orElse(run, null);
   database.close();
@@ -142,7 +144,8 @@ describe("random scripts", () => {
         const local = [expected.output, expected.rows.replaceAll(/\.0$/gm, "")];
         assert.deepEqual([output, rows], local, context);
       } else {
-        assert.deepEqual([exit, turnsKeysOff], [ExitCode.condition, true], context);
+        const mayFail = turnsKeysOff || expected.violatesKeys;
+        assert.deepEqual([exit, mayFail], [ExitCode.condition, true], context);
         assert.equal(rows, runLocally(setUp, [])!.rows, context);
       }
     });
