@@ -11,8 +11,9 @@ const NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n 
 /** Both take long enough for many checks. The second one builds a text of 60 MB. */
 const SLOW = `${NUMBERS} SELECT count(*) FROM n`;
 const GROWING = `${NUMBERS} SELECT length(group_concat(hex(zeroblob(100)), '')) FROM n`;
-/** Holds two copies of a value of 4.5 MB during the slow part. */
-const GROWING_LITTLE = `${NUMBERS} SELECT length(max(iif(i = 1, randomblob(4500000), 0))) FROM n`;
+/** Grows by 2 KB per 1,000 rows for seconds, so even a watchdog that starts late sees the growth. */
+const GROWING_SLOWLY = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 12e6)
+  SELECT length(group_concat(iif(i % 1000 = 0, hex(zeroblob(1000)), NULL), '')) FROM n`;
 
 /** Runs a test with a process in a group that uses 250 of 256 MiB. */
 function inReserve(
@@ -66,7 +67,7 @@ describe("The watchdog of a SQLite process", () => {
     { skip },
     inReserve(async (child) => {
       await child.expect([[SLOW, "300000"]]);
-      await assert.rejects(child.run([GROWING_LITTLE]));
+      await assert.rejects(child.run([GROWING_SLOWLY]));
       assert.ok(parseShortage(await child.exited)!.growthBytes < 16 * MIB);
     }),
   );
