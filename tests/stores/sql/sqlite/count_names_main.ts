@@ -2,8 +2,8 @@
  * Runs the pipeline from standard input as a child process would. Prints its results, and the most
  * parameter names that SQLite received in one statement.
  */
-import { readFileSync } from "node:fs";
 import process from "node:process";
+import { buffer } from "node:stream/consumers";
 import { loadSqlite } from "../../../../src/adapters/process/node_sqlite.ts";
 import { Database } from "../../../../src/stores/sql/sqlite/database.ts";
 import { Stream } from "../../../../src/stores/sql/sqlite/stream.ts";
@@ -22,7 +22,7 @@ const { text } = new Stream(new Database(process.argv[2]!)).run({
   stream: 0,
   writes: "allow",
   reads: "all",
-  body: readFileSync(0),
+  body: await buffer(process.stdin),
   session: "",
   storedSql: "",
   tasksAhead: 0,
