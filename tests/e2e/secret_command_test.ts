@@ -128,7 +128,11 @@ describe("a command with a secret", () => {
   );
 
   itWithCluster(
-    { name: "loads no slow built-in module for raft get", nodeCount: 1, isPlain: true },
+    {
+      name: "loads no slow built-in module for raft get and raft lock",
+      nodeCount: 1,
+      isPlain: true,
+    },
     async (cluster) => {
       const path = join(cluster.folder, "secret");
       writeFileSync(path, SECRET);
@@ -147,6 +151,11 @@ describe("a command with a secret", () => {
       };
       assert.deepEqual(await modulesOf(), ["timers", "tty"]);
       assert.deepEqual(await modulesOf("--json"), ["timers", "tty", "util", "util/types"]);
+      const { stderr } = await runRaft(["lock", "job", "--", "true"], {
+        environment: { ...environment, BUN_OPTIONS: `--preload ${PRELOAD}` },
+      });
+      assert.match(stderr, /^built-in modules: /m);
+      assert.doesNotMatch(stderr, /"net"/);
     },
   );
 });

@@ -6,12 +6,12 @@
  *
  * @module
  */
-import type { StdioOptions } from "node:child_process";
 import type { Duplex } from "node:stream";
 import process from "node:process";
 import { plainBytes } from "../../../base/bytes.ts";
 import { childProcess, fs } from "../../../base/runtime/lazy_builtins.ts";
 import type { HelperPipe, HelperProcess } from "../../../base/runtime/process.ts";
+import { type HelperLaunch, spawnWithBun } from "./bun_helper.ts";
 import { isCompiledBinary } from "./engine_settings.ts";
 import { extraStdio, type Inheritance, INHERITANCE_VARIABLE } from "./inheritance.ts";
 import { isAtTerminal } from "./system_group.ts";
@@ -35,15 +35,15 @@ export function startSystemHelper(
   inheritance: Inheritance,
 ): HelperProcess {
   const { fromHelper, toHelper } = pipeDescriptors(inheritance);
-  const stdio: StdioOptions = ["inherit", "inherit", "inherit", ...extraStdio(inheritance)];
+  const stdio: HelperLaunch["options"]["stdio"] = ["inherit", "inherit", "inherit"];
+  stdio.push(...extraStdio(inheritance));
   stdio[fromHelper] = stdio[toHelper] = "pipe";
   // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
   // helper a different process name, so `killall raft` does not kill it.
-  const isOnLinux = isCompiledBinary() && process.platform === "linux";
-  const child = childProcess.spawn(
-    isOnLinux ? "/proc/self/exe" : program,
-    [...firstArgs, ...args],
-    {
+  const isOnLinux = process.platform === "linux";
+  const launch: HelperLaunch = {
+    command: [isOnLinux && isCompiledBinary() ? "/proc/self/exe" : program, ...firstArgs, ...args],
+    options: {
       // In interactive use, the command that the helper runs needs the terminal.
       detached: !isAtTerminal(),
       env: {
@@ -52,7 +52,16 @@ export function startSystemHelper(
       },
       stdio,
     },
-  );
+    fromHelper,
+    toHelper,
+  };
+  const isNative = isOnLinux && "bun" in process.versions;
+  return (isNative ? spawnWithBun(launch) : null) ?? spawnWithNode(launch);
+}
+
+function spawnWithNode(launch: HelperLaunch): HelperProcess {
+  const { command: [program, ...args], options, fromHelper, toHelper } = launch;
+  const child = childProcess.spawn(program, args, options);
   const inbound = child.stdio[fromHelper] as Duplex;
   const outbound = child.stdio[toHelper] as Duplex;
   // The helper may have exited.

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -9,17 +10,36 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 /** Shell script that writes a message, closes the channel and then creates a marker file. */
 const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; : > "$0"';
 
+const INHERITANCE = { ignoresHangup: false, descriptors: [] };
+
+function startScript(script: string, ...args: string[]) {
+  const { pipe, ended } = startSystemHelper(["sh", "-c"], [script, ...args], INHERITANCE);
+  const received = Array.fromAsync(pipe.chunks()).then((chunks) => String(Buffer.concat(chunks)));
+  return { pipe, ended, received };
+}
+
 describe("startSystemHelper", () => {
+  it("delivers writes that exceed the kernel's buffer whole and in order", async () => {
+    const { pipe, ended, received } = startScript("head -c 3000003 <&4 | tail -c 5 >&3");
+    for (const text of ["x".repeat(3_000_000), "a", "bc"]) pipe.write(text);
+    assert.equal(await received, "xxabc");
+    pipe.close();
+    await ended;
+  });
+
+  it("ends a pending read and the helper's input when the pipe is closed", async () => {
+    const { pipe, ended, received } = startScript("cat <&4");
+    pipe.close();
+    pipe.close();
+    pipe.write("too late");
+    assert.equal(await received, "");
+    await ended;
+  });
+
   it("still receives the helper process's output after a write to that process has failed", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
-    const inheritance = { ignoresHangup: false, descriptors: [] };
-    const { pipe, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone], inheritance);
-    const received = (async () => {
-      let text = "";
-      for await (const chunk of pipe.chunks()) text += new TextDecoder().decode(chunk);
-      return text;
-    })();
+    const { pipe, ended, received } = startScript(EXIT_SCRIPT, gone);
     // Block the event loop until the partner has closed the channel.
     while (!existsSync(gone)) spawnSync("sh", ["-c", ":"]);
     pipe.write("nobody hears this");
