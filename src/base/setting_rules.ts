@@ -1,6 +1,6 @@
 /**
- * The rules for the numeric settings of a node. `raft start` and `Raft.start` both apply them, and
- * each words its own errors.
+ * The rules for the settings of a node. `raft start` and `Raft.start` both apply them, and each
+ * words its own errors.
  *
  * @module
  */
@@ -9,6 +9,8 @@ import {
   BLACK_BOX_BYTES_MIN,
   ELECTION_TIMEOUT_MS_MAX,
   HANDLER_TIMEOUT_MS_MAX,
+  REPLACE_AFTER_ELECTIONS_MIN,
+  REPLACE_AFTER_MS_DEFAULT,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_BYTES_STEP,
@@ -60,4 +62,52 @@ export function rateTiming(
 ): "safe" | "fragile" | "unusable" {
   if (electionTimeoutMs >= HEARTBEATS_PER_TIMEOUT_MIN * heartbeatMs) return "safe";
   return electionTimeoutMs > heartbeatMs ? "fragile" : "unusable";
+}
+
+export type DiscoveryConflict =
+  | "replaceAfterWithoutVoters"
+  | "expectZeroWithoutVoters"
+  | "sizeUnknown"
+  | "expectAboveVoters"
+  | "replaceAfterTooShort";
+
+interface DiscoverySettings {
+  readonly voters?: number | undefined;
+  readonly expect?: number | undefined;
+  /** Undefined if the user has not set it. */
+  readonly replaceAfterMs?: number | undefined;
+  readonly electionTimeoutMs: number;
+  readonly learner?: boolean | undefined;
+  readonly witness?: boolean | undefined;
+}
+
+/** Returns the first conflict among the settings of discovery, or null if they fit together. */
+export function findDiscoveryConflict(settings: DiscoverySettings): DiscoveryConflict | null {
+  const { voters, expect, replaceAfterMs, electionTimeoutMs, learner, witness } = settings;
+  if (voters === undefined) {
+    if (replaceAfterMs !== undefined) return "replaceAfterWithoutVoters";
+    if (expect === 0) return "expectZeroWithoutVoters";
+    const mayBootstrap = !learner && !witness;
+    return mayBootstrap && expect === undefined ? "sizeUnknown" : null;
+  }
+  if (expect !== undefined && expect > voters) return "expectAboveVoters";
+  const shortestMs = REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs;
+  return (replaceAfterMs ?? REPLACE_AFTER_MS_DEFAULT) < shortestMs ? "replaceAfterTooShort" : null;
+}
+
+/** The settings that need a state machine, or a node that can be a learner or an initial member. */
+const SERVER_SETTINGS = ["api", "etcd", "holdVersion", "learner", "bootstraps"] as const;
+
+export type ServerSetting = typeof SERVER_SETTINGS[number];
+
+/** Returns the first setting that is in use although a witness cannot have it. */
+export function findServerSetting(
+  values: { readonly [Name in ServerSetting]?: unknown },
+): ServerSetting | undefined {
+  return SERVER_SETTINGS.find((name) => values[name]);
+}
+
+/** True if a restore drill has a name of its own. An empty name matches every cluster. */
+export function hasOwnDrillName(clusterName: string | undefined, restoreFrom: string): boolean {
+  return Boolean(clusterName) && clusterName !== restoreFrom;
 }

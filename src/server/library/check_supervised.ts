@@ -19,6 +19,7 @@ import {
   REPLACE_AFTER_ELECTIONS_MIN,
   REPLACE_AFTER_MS_DEFAULT,
 } from "../../base/limits.ts";
+import { findDiscoveryConflict, hasOwnDrillName } from "../../base/setting_rules.ts";
 import { knownOptions } from "../../client/known_options.ts";
 import { isWildcard } from "../../base/text/parse_address.ts";
 import { parseRetention } from "../../base/text/retention_policy.ts";
@@ -147,29 +148,32 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   if (voters !== undefined) checkNumber("discovery.voters", voters, count);
   if (expect !== undefined) checkNumber("discovery.expect", expect, { ...count, min: 0 });
   checkBooleanOption("discovery.learner", learner);
+  checkNumber("discovery.replaceAfterMs", replaceAfterMs, { min: 0 });
   checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
     throw cannotUseError("discovery.learner with witness: a witness must vote", "omit one of them");
   }
-  if (voters === undefined) {
-    if (discovery.replaceAfterMs !== undefined) {
+  const { electionTimeoutMs } = timingOf(node);
+  switch (findDiscoveryConflict({ ...discovery, electionTimeoutMs, witness: node.witness })) {
+    case "replaceAfterWithoutVoters":
       throw cannotUseError("discovery.replaceAfterMs without voters", "add voters: 3");
+    case "expectZeroWithoutVoters":
+      throw cannotUseError("discovery.expect 0 without voters", "add voters: 3");
+    case "sizeUnknown":
+      throw cannotUseError(
+        "discovery without voters or expect: the number of initial members is unknown",
+        "add voters: 3, or expect: 3 if failed voters should not be replaced automatically",
+      );
+    case "expectAboveVoters":
+      throw cannotUseError(
+        `discovery.expect ${expect} with voters ${voters}: every initial member stays a voter`,
+        "omit expect",
+      );
+    case "replaceAfterTooShort": {
+      const expected = `a number of at least ${REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs}`;
+      throw invalidArgument("discovery.replaceAfterMs", replaceAfterMs, expected);
     }
-    if (expect === 0) throw cannotUseError("discovery.expect 0 without voters", "add voters: 3");
-    if (expect !== undefined || learner || node.witness) return;
-    throw cannotUseError(
-      "discovery without voters or expect: the number of initial members is unknown",
-      "add voters: 3, or expect: 3 if failed voters should not be replaced automatically",
-    );
   }
-  if (expect !== undefined && expect > voters) {
-    throw cannotUseError(
-      `discovery.expect ${expect} with voters ${voters}: every initial member stays a voter`,
-      "omit expect",
-    );
-  }
-  const min = REPLACE_AFTER_ELECTIONS_MIN * timingOf(node).electionTimeoutMs;
-  checkNumber("discovery.replaceAfterMs", replaceAfterMs, { min });
 }
 
 function checkBackup(backup: BackupOptions, node: NodeOptions): void {
@@ -222,8 +226,7 @@ function checkRestoreFrom(restoreFrom: string, { clusterName }: NodeOptions): vo
       "the name of the cluster that has the backups",
     );
   }
-  // An empty name matches every cluster.
-  if (clusterName && clusterName !== restoreFrom) return;
+  if (hasOwnDrillName(clusterName, restoreFrom)) return;
   throw cannotUseError(
     "backup.restoreFrom without a different clusterName: a drill needs its own name",
     `set clusterName: ${JSON.stringify(`${restoreFrom}-drill`)}`,

@@ -9,6 +9,7 @@ import type { SettingValues } from "../../flags/settings.ts";
 import type { startSettings } from "../../flags/start_settings.ts";
 import { UsageError } from "../../../base/usage_error.ts";
 import { ARCHIVE_KEEP_MS_DEFAULT, BACKUP_EVERY_MS_DEFAULT } from "../../../base/limits.ts";
+import { hasOwnDrillName } from "../../../base/setting_rules.ts";
 import { shellQuote } from "../../../base/text/shell_quote.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
@@ -20,7 +21,7 @@ type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore, restoreFrom, cluster } = values;
-  if (restoreFrom !== undefined && (cluster ?? restoreFrom) === restoreFrom) {
+  if (restoreFrom !== undefined && !hasOwnDrillName(cluster, restoreFrom)) {
     throw new UsageError("Cannot use --restore-from without a different name in --cluster", {
       why: [
         "a restore drill needs its own cluster name, so that it stays separate from the original " +

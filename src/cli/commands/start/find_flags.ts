@@ -7,17 +7,15 @@ import type { startSettings } from "../../flags/start_settings.ts";
 import { formatDuration } from "../../../base/text/units.ts";
 import { UsageError } from "../../../base/usage_error.ts";
 import { REPLACE_AFTER_ELECTIONS_MIN, REPLACE_AFTER_MS_DEFAULT } from "../../../base/limits.ts";
+import { type DiscoveryConflict, findDiscoveryConflict } from "../../../base/setting_rules.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkFindFlags(values: Values): void {
-  const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
-  if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
-    throw flagConflictError(
-      "--replace-after without --voters",
-      "set the target number of voters: --voters 3",
-    );
-  }
+  const { find, expect, voters, replaceAfterMs } = values;
+  const chosenMs = replaceAfterMs === REPLACE_AFTER_MS_DEFAULT ? undefined : replaceAfterMs;
+  const conflict = findDiscoveryConflict({ ...values, replaceAfterMs: chosenMs });
+  if (conflict === "replaceAfterWithoutVoters") throw discoveryError(conflict, values);
   if (find === undefined) {
     if (expect === undefined && voters === undefined) return;
     const flag = voters === undefined ? "--expect" : "--voters";
@@ -44,36 +42,7 @@ export function checkFindFlags(values: Values): void {
       `omit ${other}: --find bootstraps or joins the cluster automatically`,
     );
   }
-  if (expect === undefined && voters === undefined && !learner && !witness) {
-    throw flagConflictError(
-      "--find without --expect",
-      "set the number of initial members: --expect 3",
-    );
-  }
-  if (expect === 0 && voters === undefined) {
-    throw flagConflictError(
-      "--expect 0 without --voters",
-      "set the same number of voters as on the other nodes: --voters 3",
-    );
-  }
-  if (expect !== undefined && voters !== undefined && expect > voters) {
-    throw flagConflictError(
-      `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
-        "--expect cannot exceed --voters",
-      `omit --expect: ${voters} nodes then bootstrap the cluster, and the others become spares ` +
-        "(standby nodes)",
-    );
-  }
-  if (
-    voters !== undefined && replaceAfterMs < REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs
-  ) {
-    const electionText = formatDuration(electionTimeoutMs);
-    throw flagConflictError(
-      `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${electionText}`,
-      `set --replace-after to at least ${REPLACE_AFTER_ELECTIONS_MIN} times ` +
-        "--election-timeout",
-    );
-  }
+  if (conflict !== null) throw discoveryError(conflict, values);
   const port = values.listen === undefined ? 1 : parseAddress(values.listen).port;
   if (port === 0) {
     throw flagConflictError(
@@ -82,6 +51,40 @@ export function checkFindFlags(values: Values): void {
     );
   }
   if (!isFilePath(find)) parseEntries(find, port);
+}
+
+function discoveryError(conflict: DiscoveryConflict, values: Values): UsageError {
+  const { expect, voters, replaceAfterMs, electionTimeoutMs } = values;
+  switch (conflict) {
+    case "replaceAfterWithoutVoters":
+      return flagConflictError(
+        "--replace-after without --voters",
+        "set the target number of voters: --voters 3",
+      );
+    case "sizeUnknown":
+      return flagConflictError(
+        "--find without --expect",
+        "set the number of initial members: --expect 3",
+      );
+    case "expectZeroWithoutVoters":
+      return flagConflictError(
+        "--expect 0 without --voters",
+        "set the same number of voters as on the other nodes: --voters 3",
+      );
+    case "expectAboveVoters":
+      return flagConflictError(
+        `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
+          "--expect cannot exceed --voters",
+        `omit --expect: ${voters} nodes then bootstrap the cluster, and the others become spares ` +
+          "(standby nodes)",
+      );
+    case "replaceAfterTooShort":
+      return flagConflictError(
+        `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ` +
+          formatDuration(electionTimeoutMs),
+        `set --replace-after to at least ${REPLACE_AFTER_ELECTIONS_MIN} times --election-timeout`,
+      );
+  }
 }
 
 /** Converts the flags to discovery options. They must have passed {@link checkFindFlags}. */

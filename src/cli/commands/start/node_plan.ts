@@ -14,7 +14,12 @@ import { checkSettings, settings, type SettingValues } from "../../flags/setting
 import { CLUSTER_DEFAULT, startSettings } from "../../flags/start_settings.ts";
 import { UsageError } from "../../../base/usage_error.ts";
 import { WITNESS_STORE_BYTES_DEFAULT } from "../../../base/limits.ts";
-import { HEARTBEATS_PER_TIMEOUT_MIN, rateTiming } from "../../../base/setting_rules.ts";
+import {
+  findServerSetting,
+  HEARTBEATS_PER_TIMEOUT_MIN,
+  rateTiming,
+  type ServerSetting,
+} from "../../../base/setting_rules.ts";
 import { deriveClusterId } from "../../../server/startup/cluster_id.ts";
 import type { NodeOptions } from "../../../server/node/options/node_options.ts";
 import type { Routes } from "../../../base/runtime/runtime.ts";
@@ -91,7 +96,7 @@ function formationFromFlags({ bootstrap, dev, peers, join, learner }: StartValue
 }
 
 function checkWitness(values: StartValues, known: OwnMembership | null): void {
-  const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
+  const { id, witness, witnessStoreBytes, stateMachine, bootstrap, peers } = values;
   if (witness && known !== null && !known.isWitness) {
     throw new UsageError(
       `Cannot use --witness on "${dataPathOf(values)}": this data directory ` +
@@ -112,40 +117,50 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
       "omit --witness-store, or add --witness to start a new witness",
     );
   }
-  if (values.api !== undefined) {
-    throw flagConflictError(
-      "--api on a witness: a witness stores no state",
-      "use --api only on the servers",
-    );
-  }
-  if (etcd !== undefined) {
-    throw flagConflictError(
-      "--etcd on a witness: a witness stores no keys",
-      "use --etcd only on the servers",
-    );
-  }
   if (stateMachine !== BUILT_IN) {
     const fix = "use --state-machine only on the servers: a witness works with any state machine";
     throw flagConflictError("--state-machine on a witness: a witness runs no state machine", fix);
   }
-  if (values.holdVersion) {
-    throw flagConflictError(
-      "--hold-version on a witness: a witness runs no state machine",
-      "set --hold-version (RAFT_HOLD_VERSION) on a server instead",
-    );
+  const isNew = known === null && values.find === undefined;
+  const joins = values.join !== undefined && !bootstrap && peers === undefined;
+  const setting = findServerSetting({ ...values, bootstraps: isNew && !joins });
+  if (setting !== undefined) throw serverFlagError(setting, values);
+}
+
+function serverFlagError(
+  setting: ServerSetting,
+  { id, bootstrap, peers }: StartValues,
+): UsageError {
+  switch (setting) {
+    case "api":
+      return flagConflictError(
+        "--api on a witness: a witness stores no state",
+        "use --api only on the servers",
+      );
+    case "etcd":
+      return flagConflictError(
+        "--etcd on a witness: a witness stores no keys",
+        "use --etcd only on the servers",
+      );
+    case "holdVersion":
+      return flagConflictError(
+        "--hold-version on a witness: a witness runs no state machine",
+        "set --hold-version (RAFT_HOLD_VERSION) on a server instead",
+      );
+    case "learner":
+      return flagConflictError(
+        "--learner with --witness: a witness must be able to vote",
+        "for a replica that does not vote, use --learner; for a voter without a copy of the " +
+          "data, use --witness",
+      );
+    case "bootstraps": {
+      const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
+      return flagConflictError(
+        `--witness ${what}: a witness can only join an existing cluster`,
+        `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
+      );
+    }
   }
-  if (learner) {
-    const fix = "for a replica that does not vote, use --learner; for a voter without a copy of " +
-      "the data, use --witness";
-    throw flagConflictError("--learner with --witness: a witness must be able to vote", fix);
-  }
-  if (values.find !== undefined) return;
-  if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
-  const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
-  throw flagConflictError(
-    `--witness ${what}: a witness can only join an existing cluster`,
-    `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
-  );
 }
 
 function ownPeerEntry({ id, peers }: StartValues): Peer | undefined {

@@ -6,45 +6,48 @@
  */
 import { unreachable } from "../../../base/assert.ts";
 import { InvalidRequestError, RefusedError } from "../../../base/errors.ts";
+import { findServerSetting, type ServerSetting } from "../../../base/setting_rules.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
+const SERVER_OPTION_ERRORS: Record<ServerSetting, { message: string; fix: string[] }> = {
+  api: {
+    message: "Cannot serve the HTTP API on a witness: a witness stores no state",
+    fix: ["point HTTP clients at the servers"],
+  },
+  etcd: {
+    message: "Cannot serve etcd's API on a witness: a witness stores no keys",
+    fix: ["point etcd clients at the servers"],
+  },
+  holdVersion: {
+    message: "Cannot use holdVersion on a witness: a witness runs no state machine",
+    fix: ["set holdVersion on a server instead"],
+  },
+  learner: {
+    message: "Cannot join a witness as a learner: a witness votes automatically while the number " +
+      "of voting servers is even",
+    fix: [],
+  },
+  bootstraps: {
+    message: "Cannot bootstrap a cluster with a witness: a witness stores no state",
+    fix: ["start the servers first, and have the witness join them"],
+  },
+};
+
 /**
  * Throws if an option cannot be used on a witness. Call this before the data directory is created.
  */
-export function checkWitnessOptions({ formation, etcd, api, holdVersion }: NodeOptions): void {
-  if (holdVersion === true) {
-    throw new InvalidRequestError(
-      "Cannot use holdVersion on a witness: a witness runs no state machine",
-      { fix: ["set holdVersion on a server instead"] },
-    );
-  }
-  if (api !== undefined) {
-    throw new InvalidRequestError(
-      "Cannot serve the HTTP API on a witness: a witness stores no state",
-      { fix: ["point HTTP clients at the servers"] },
-    );
-  }
-  if (etcd !== undefined) {
-    throw new InvalidRequestError(
-      "Cannot serve etcd's API on a witness: a witness stores no keys",
-      { fix: ["point etcd clients at the servers"] },
-    );
-  }
-  if (formation.kind === "bootstrap" || formation.kind === "peers") {
-    throw new InvalidRequestError(
-      "Cannot bootstrap a cluster with a witness: a witness stores no state",
-      { fix: ["start the servers first, and have the witness join them"] },
-    );
-  }
-  if (formation.kind === "join" && formation.learner) {
-    throw new InvalidRequestError(
-      "Cannot join a witness as a learner: a witness votes automatically while the number of " +
-        "voting servers is even",
-    );
-  }
+export function checkWitnessOptions({ formation, ...options }: NodeOptions): void {
+  const setting = findServerSetting({
+    ...options,
+    learner: formation.kind === "join" && formation.learner,
+    bootstraps: formation.kind === "bootstrap" || formation.kind === "peers",
+  });
+  if (setting === undefined) return;
+  const { message, fix } = SERVER_OPTION_ERRORS[setting];
+  throw new InvalidRequestError(message, { fix });
 }
 
 /**
