@@ -269,6 +269,14 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
+  test("the partition form does not heal the network if no node is selected", async (browser) => {
+    const { page, close } = await openPage(browser, "learn", { fragment: "heal" });
+    await page.getByText("Partition the network").click();
+    await page.getByRole("button", { name: "Partition" }).click();
+    assert.equal(await page.getByRole("button", { name: "Heal the network" }).isEnabled(), true);
+    await close();
+  });
+
   test("Heal works for a node that is down, and space plays after a click", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     const user = mouse(page);
