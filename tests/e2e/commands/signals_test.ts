@@ -41,6 +41,15 @@ describe("under nohup", () => {
   });
 });
 
+describe("with an ignored SIGCHLD", () => {
+  itWithKeys("a locked job returns its exit code", async ({ cluster, prefix }) => {
+    // The `raft` in the PATH is a shell script, which would restore the signal.
+    const raft = raftCommand.join(" ");
+    const script = `trap '' CHLD; exec ${raft} lock ${prefix}a -- sh -c 'exit 7'`;
+    assertExit(await cluster.shell(script), 7);
+  });
+});
+
 describe("process 1", () => {
   const options = { skip: needsNamespaces(), timeout: TEST_TIMEOUT_MS };
 

@@ -69,7 +69,8 @@ export function spawnWithBun(launch: HelperLaunch): HelperProcess | null {
       },
     },
     kill: () => child.kill("SIGKILL"),
-    ended: child.exited.then(() => {}),
+    // If this process has inherited an ignored SIGCHLD, the exit is reported as a failure.
+    ended: child.exited.then(() => {}, () => {}),
   };
 }
 

@@ -53,6 +53,8 @@ function readInheritance(): Inheritance {
   const inheritance: Inheritance = fromParent ? JSON.parse(fromParent) : inspectProcess();
   // A helper starts with the default action, and Deno restores it when it handles any signal.
   if (inheritance.ignoresHangup) process.on("SIGHUP", () => {});
+  // Deno crashes at the exit of a child process while SIGCHLD is ignored.
+  if ("deno" in process.versions && !isWindows()) process.on("SIGCHLD", () => {});
   return inheritance;
 }
 
