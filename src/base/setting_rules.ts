@@ -83,16 +83,18 @@ interface DiscoverySettings {
 
 /** Returns the first conflict among the settings of discovery, or null if they fit together. */
 export function findDiscoveryConflict(settings: DiscoverySettings): DiscoveryConflict | null {
-  const { voters, expect, replaceAfterMs, electionTimeoutMs, learner, witness } = settings;
+  const { voters, expect, electionTimeoutMs, learner, witness } = settings;
+  const { replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = settings;
   if (voters === undefined) {
-    if (replaceAfterMs !== undefined) return "replaceAfterWithoutVoters";
+    if (settings.replaceAfterMs !== undefined) return "replaceAfterWithoutVoters";
     if (expect === 0) return "expectZeroWithoutVoters";
     const mayBootstrap = !learner && !witness;
     return mayBootstrap && expect === undefined ? "sizeUnknown" : null;
   }
   if (expect !== undefined && expect > voters) return "expectAboveVoters";
   const shortestMs = REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs;
-  return (replaceAfterMs ?? REPLACE_AFTER_MS_DEFAULT) < shortestMs ? "replaceAfterTooShort" : null;
+  const isLongEnough = typeof replaceAfterMs === "number" && replaceAfterMs >= shortestMs;
+  return isLongEnough ? null : "replaceAfterTooShort";
 }
 
 /** The settings that need a state machine, or a node that can be a learner or an initial member. */

@@ -148,7 +148,6 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   if (voters !== undefined) checkNumber("discovery.voters", voters, count);
   if (expect !== undefined) checkNumber("discovery.expect", expect, { ...count, min: 0 });
   checkBooleanOption("discovery.learner", learner);
-  checkNumber("discovery.replaceAfterMs", replaceAfterMs, { min: 0 });
   checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
     throw cannotUseError("discovery.learner with witness: a witness must vote", "omit one of them");

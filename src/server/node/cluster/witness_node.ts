@@ -42,6 +42,7 @@ const SERVER_OPTION_ERRORS: Record<ServerSetting, { message: string; fix: string
 export function checkWitnessOptions({ formation, ...options }: NodeOptions): void {
   const setting = findServerSetting({
     ...options,
+    holdVersion: options.holdVersion === true,
     learner: formation.kind === "join" && formation.learner,
     bootstraps: formation.kind === "bootstrap" || formation.kind === "peers",
   });
