@@ -269,11 +269,14 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("the partition form does not heal the network if no node is selected", async (browser) => {
+  test("the partition form does not heal the network if one side is empty", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "heal" });
     await page.getByText("Partition the network").click();
-    await page.getByRole("button", { name: "Partition" }).click();
-    assert.equal(await page.getByRole("button", { name: "Heal the network" }).isEnabled(), true);
+    for (const isSelected of [false, true]) {
+      for (const box of await page.locator("[name=side]").all()) await box.setChecked(isSelected);
+      await page.getByRole("button", { name: "Partition" }).click();
+      assert.equal(await page.getByRole("button", { name: "Heal the network" }).isEnabled(), true);
+    }
     await close();
   });
 

@@ -63,8 +63,6 @@ function SplitForm({ session, updateSession }: OpenSession): JSX.Element {
         onSubmit={(event) => {
           event.preventDefault();
           const nodes = new FormData(event.currentTarget).getAll("side").map(Number);
-          // A split without a side would only heal the current partition.
-          if (nodes.length === 0) return;
           updateSession((session) => session.act({ type: "split", nodes }));
         }}
       >

@@ -29,13 +29,13 @@ function applyAction(cluster: WorldCluster, action: Action): string {
       return `Node ${action.node} is isolated from all other nodes`;
     }
     case "split": {
-      heal(cluster);
       const ids = [...cluster.nodes.keys()];
       const some = ids.filter((id) => action.nodes.includes(id));
       const others = ids.filter((id) => !action.nodes.includes(id));
       if (some.length === 0 || others.length === 0) {
-        return "No partition: all nodes are on the same side";
+        return "The network is unchanged: all nodes are on the same side";
       }
+      heal(cluster);
       cutLinksBetween(cluster, some, others);
       return `The network is partitioned: ${joinWithAnd(some)} cannot reach ${joinWithAnd(others)}`;
     }
