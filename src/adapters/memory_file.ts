@@ -10,7 +10,8 @@ import { type ArgumentType, type ForeignFunction, loadFunction } from "./foreign
 
 const CLOSE_ON_EXEC = 1;
 const SEEK_END = 2;
-const PROT_READ = 1;
+const MODE_EXTEND = 0;
+const PROT_READ_WRITE = 3;
 const MAP_SHARED = 1;
 const MAP_FAILED = -1;
 
@@ -31,6 +32,7 @@ export class MemoryFile {
   readonly #read = requireFunction("pread", ["i32", "bytes", "i64", "i64"], "i64");
   readonly #write = requireFunction("pwrite", ["i32", "bytes", "i64", "i64"], "i64");
   readonly #seek = requireFunction("lseek", ["i32", "i64", "i32"], "i64");
+  readonly #allocate = requireFunction("fallocate", ["i32", "i32", "i64", "i64"]);
 
   /** Uses a descriptor that this process has created or inherited. */
   constructor(descriptor: number) {
@@ -58,17 +60,22 @@ export class MemoryFile {
     if (count !== bytes.length) throw new Error("Cannot write a file in memory");
   }
 
+  /** Extends the file with zeros, if the system allows it. Never shortens it or changes its data. */
+  tryExtend(position: number, length: number): void {
+    this.#allocate(this.descriptor, MODE_EXTEND, position, length);
+  }
+
   get size(): number {
     return this.#seek(this.descriptor, 0, SEEK_END);
   }
 
   /**
-   * Returns the address of a read-only mapping of the file's start, which is never freed. `length` may
+   * Returns the address of a shared mapping of the file's start, which is never freed. `length` may
    * exceed the file's size, but an access beyond that size ends the process.
    */
   map(length: number): number {
     const map = requireFunction("mmap", ["i64", "i64", "i32", "i32", "i32", "i64"], "i64");
-    const address = map(0, length, PROT_READ, MAP_SHARED, this.descriptor, 0);
+    const address = map(0, length, PROT_READ_WRITE, MAP_SHARED, this.descriptor, 0);
     if (address === MAP_FAILED) throw new Error("Cannot map a file in memory");
     return address;
   }

@@ -11,6 +11,7 @@ import type { ChecksumTable, ChecksumTables } from "../protocol/block_checksums.
 const ENTRY_BYTES = Uint32Array.BYTES_PER_ELEMENT;
 /** This much address space covers a database of 64 GiB. Later entries need a system call. */
 const MAPPED_BYTES = 64 * 1024 * 1024;
+const GROWTH_BYTES = 16 * 1024;
 
 class SharedTable implements ChecksumTable {
   readonly #file: MemoryFile;
@@ -41,7 +42,8 @@ class SharedTable implements ChecksumTable {
 }
 
 /**
- * Reads its entries from a memory mapping, because a system call for each page slows a scan.
+ * Reads and writes its entries through a memory mapping, because a system call for each page slows
+ * a scan and a large transaction.
  *
  * It copies each entry instead of viewing the mapping as an array. The garbage collector would count
  * the whole array as live memory, and let the garbage grow by as much.
@@ -52,7 +54,7 @@ class MappedTable extends SharedTable {
   readonly #copy = allocate(ENTRY_BYTES);
   readonly #copiedEntry = new Uint32Array(this.#copy.bytes.buffer);
   /** The mapped entries that are known to be within the file, which never shrinks. */
-  #readableCount = 0;
+  #mappedCount = 0;
 
   constructor(file: MemoryFile) {
     super(file);
@@ -61,12 +63,28 @@ class MappedTable extends SharedTable {
   }
 
   override get(index: number): number {
-    if (index < this.#readableCount) {
+    if (index < this.#mappedCount) {
       copyMemory(this.#copy.address, this.#mappingAddress + index * ENTRY_BYTES, ENTRY_BYTES);
       return this.#copiedEntry[0]!;
     }
-    this.#readableCount = Math.min(this.#file.size, MAPPED_BYTES) / ENTRY_BYTES;
+    this.#countMappedEntries();
     return super.get(index);
+  }
+
+  override set(firstIndex: number, checksums: Uint32Array): void {
+    const position = firstIndex * ENTRY_BYTES;
+    if (firstIndex >= this.#mappedCount && position < MAPPED_BYTES) {
+      this.#file.tryExtend(position, GROWTH_BYTES);
+      this.#countMappedEntries();
+    }
+    const isMappedEntry = checksums.length === 1 && firstIndex < this.#mappedCount;
+    if (!isMappedEntry) return super.set(firstIndex, checksums);
+    this.#copiedEntry[0] = checksums[0]!;
+    copyMemory(this.#mappingAddress + position, this.#copy.address, ENTRY_BYTES);
+  }
+
+  #countMappedEntries(): void {
+    this.#mappedCount = Math.min(this.#file.size, MAPPED_BYTES) / ENTRY_BYTES;
   }
 }
 

@@ -205,4 +205,18 @@ describe("a shared table of checksums", () => {
     assert.deepEqual(lastEntries(), [1, 2]);
     for (const table of [database, wal]) table.close();
   });
+
+  it("grows in a process without changing the entries of other writers", options, () => {
+    const { database, wal } = createSharedTables();
+    const writers = [inheritedTable(wal.descriptor), inheritedTable(wal.descriptor), wal];
+    // The order descends and ascends, and the last two indexes are at the end of the mapping.
+    const indexes = [5_000, 4_999, 0, 4_095, 4_096, 9_096, 100_000, 2 ** 24 - 1, 2 ** 24];
+    indexes.forEach((index, at) => writers[at % 2]!.set(index, Uint32Array.of(index + 1)));
+    wal.set(5_001, Uint32Array.of(5_002));
+    for (const table of writers) {
+      for (const index of [...indexes, 5_001]) assert.equal(table.get(index), index + 1);
+      assert.equal(table.get(5_002), 0);
+    }
+    for (const table of [database, wal]) table.close();
+  });
 });
