@@ -26,12 +26,18 @@ const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
-  ...["guides", "agenda_kills", "file_systems", "memory_limit", "memory_load"],
+  ...["guides", "agenda_kills", "file_systems", "memory_limit"],
   ...["sql_orms", "sql_migrate", "package", "examples", "self_managed_service"],
   ...["sql_operations", "chaos", "kubernetes", "http_lock", "cli_demo", "live_page", "commands"],
   ...["tls", "autopilot", "full_disk", "strace_failure", "mixed_runtimes", "http_api"],
   ...["durability_crash", "wire_capture", "failover", "operations", "sqlite_storage"],
 ];
+
+/**
+ * These groups run after the others, one at a time. Their nodes must renew a lock under full load,
+ * which is impossible with a tenth of a core.
+ */
+const SOLITARY_GROUPS = ["memory_load"];
 
 /** How many processes share a group. In one process, the guides would outlast all other groups. */
 const SHARDS: Readonly<Record<string, number>> = { guides: 3 };
@@ -79,14 +85,13 @@ export async function runEndToEnd(
     if ((context.results.get(needed)?.failed ?? 0) === 0) continue;
     return oneFailed(`There is nothing to test: the stage "${needed}" failed`);
   }
-  // The workers share one iterator, so each shard runs once.
-  const waiting = groupFiles(files).flatMap(([group, own]) => {
+  const runs = groupFiles(files).flatMap(([group, own]) => {
     const shards = SHARDS[group] ?? 1;
     return Array.from({ length: shards }, (_, shard) => ({ group, own, shard, shards }));
-  }).entries();
+  }).map((run, i) => ({ ...run, i }));
   const results: StageResult[] = [];
-  const work = async (): Promise<void> => {
-    for (const [i, { group, own, shard, shards }] of waiting) {
+  const work = async (waiting: Iterable<typeof runs[number]>): Promise<void> => {
+    for (const { group, own, shard, shards, i } of waiting) {
       const hasDefaultJit = context.coverage.kind === "round" || DEFAULT_JIT_GROUPS.includes(group);
       const variables = {
         ...hasDefaultJit ? {} : LAZY_JIT_SETTINGS,
@@ -100,7 +105,10 @@ export async function runEndToEnd(
       results.push(await runTests(context, { runtime: "bun", name, files: own, env: variables }));
     }
   };
-  await Promise.all(Array.from({ length: PROCESSES }, work));
+  // The workers share one iterator, so each shard runs once.
+  const concurrent = runs.filter(({ group }) => !SOLITARY_GROUPS.includes(group)).values();
+  await Promise.all(Array.from({ length: PROCESSES }, () => work(concurrent)));
+  await work(runs.filter(({ group }) => SOLITARY_GROUPS.includes(group)));
   return mergeResults(results);
 }
 

@@ -46,7 +46,7 @@ const BURST_BYTES_MAX = 300_000_000;
 
 const UPLOADS = /write|grow|values/i;
 
-/** The long load uses the default TTL. The short load shares the machine with many other tests. */
+/** The long load uses the default TTL. The short load shares the machine with unit tests. */
 const LOCK_ARGS = ["lock", "job", "--wait", "5m", ...IS_LONG ? [] : ["--ttl", "60s"]];
 
 /** The codes of errors that no load may cause. */
