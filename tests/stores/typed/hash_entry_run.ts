@@ -14,7 +14,7 @@ import assert from "node:assert/strict";
 import { z } from "zod";
 import { StateMachineError } from "../../../src/base/errors.ts";
 import { STATE_HASH_INTERVAL_MS } from "../../../src/base/limits.ts";
-import { EntryKind, HASH_ENTRY_FORMAT, type Index } from "../../../src/base/types.ts";
+import { EntryKind, FORMAT_MAX, HASH_ENTRY_FORMAT, type Index } from "../../../src/base/types.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import type { ObservedEntry } from "../../../src/tools/simulator/checkers/raft_properties.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
@@ -282,7 +282,7 @@ class HashEntryRun {
     }
   }
 
-  /** Waits until every server returns a new value in format 14, unless it needs a rejoin. */
+  /** Waits until every server returns a new value in the newest format, unless it needs a rejoin. */
   async #untilServing(): Promise<void> {
     const world = this.#world;
     const { cluster } = world;
@@ -296,7 +296,8 @@ class HashEntryRun {
       cluster.startAll();
       await this.#pass(500);
       const leader = cluster.leader?.running;
-      if (!leader || leader.status().format < HASH_ENTRY_FORMAT || this.#stuck.size > 0) continue;
+      // In an older format, an upgrade can still kill a process, whose requests then never end.
+      if (!leader || leader.status().format < FORMAT_MAX || this.#stuck.size > 0) continue;
       const stored = await world.outcomeOf(REGISTER.client(leader.raft).store(false, REQUEST));
       if (stored instanceof Error) continue;
       const reads = cluster.servers.map(({ running }) =>
