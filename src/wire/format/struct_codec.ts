@@ -4,8 +4,8 @@
  *
  * A property is stored in the schema field of the same name, unless {@linkcode named} selects
  * another field. Offsets, struct sizes and union tags come from generated/layouts.ts. They are
- * looked up when a message type is first used, because looking up all of them would delay the start
- * of every CLI command by 3 ms. The lookup fails if the schema has no field of that name and type.
+ * looked up when a struct is first read or written, because looking up all of them would slow down
+ * every CLI command. The lookup fails if the schema has no field of that name and type.
  *
  * The order of the fields in a table matters: pointer targets are written in that order.
  *
@@ -31,7 +31,6 @@ export interface Field<Value> {
 /** Converts between a whole struct and a plain object. */
 export interface Codec<Value> extends Field<Value> {
   readonly size: StructLayout;
-  readonly table?: FieldTable<Value>;
 }
 
 type SchemaField = FieldLayout | UncheckedField;
@@ -104,19 +103,19 @@ export function structField<Value>(
   return encoding(allLayoutFields(layout.body), name);
 }
 
+/** Each function binds the table of one codec. A test calls them all, to find mistakes early. */
+export const tableBinders: (() => unknown)[] = [];
+
 /** Builds the codec of a struct from a table with the encoding of each property. */
 export function structCodec<Value>(layout: StructLayout, table: FieldTable<Value>): Codec<Value> {
   let field: Field<Value> | undefined;
+  const bind = (): Field<Value> => field = structField(layout, "", group(table));
+  tableBinders.push(bind);
   return {
     size: layout,
-    table,
-    read: (struct) => (field ??= bindTable(layout, table)).read(struct),
-    write: (struct, value) => (field ??= bindTable(layout, table)).write(struct, value),
+    read: (struct) => (field ?? bind()).read(struct),
+    write: (struct, value) => (field ?? bind()).write(struct, value),
   };
-}
-
-function bindTable<Value>(layout: StructLayout, table: FieldTable<Value>): Field<Value> {
-  return structField(layout, "", group(table));
 }
 
 /**
@@ -318,14 +317,13 @@ export const ids: FieldEncoding<readonly string[]> = converted<Uint8Array, reado
 /** Describes a nested struct. Use a codec for a struct that occurs in several places. */
 type NestedStruct<Value> = Codec<Value> | FieldTable<Value>;
 
-/** Binds a nested table at once, so that its mistakes are found even if the struct is absent. */
-function bindNested<Value>(layout: StructLayout, nested: NestedStruct<Value>): Field<Value> {
+function codecOfNested<Value>(layout: StructLayout, nested: NestedStruct<Value>): Codec<Value> {
   const codec = nested as Codec<Value>;
-  const { size, table } = codec;
+  const { size } = codec;
   // Every property of a table is a function.
-  if (typeof size !== "object") return bindTable(layout, nested as FieldTable<Value>);
+  if (typeof size !== "object") return structCodec(layout, nested as FieldTable<Value>);
   assert(size === layout, "the schema field holds a {}, not a {}", layout.name, size.name);
-  return table === undefined ? codec : bindTable(layout, table);
+  return codec;
 }
 
 /**
@@ -339,7 +337,7 @@ export const struct = <Value>(
 ): FieldEncoding<Value> =>
 (scope, name) => {
   const { slot, layout } = findSchemaField(scope, name, "struct");
-  const { read, write } = bindNested(layout, nested);
+  const { read, write } = codecOfNested(layout, nested);
   return {
     read: (outer) => read(outer.struct(slot)),
     write: (outer, value) => write(outer.struct(slot, sizeOf?.(value) ?? layout), value),
@@ -369,7 +367,7 @@ export function optionalStruct<Value>(
 export function list<Value>(nested: NestedStruct<Value>): FieldEncoding<readonly Value[]> {
   return (scope, name) => {
     const { slot, layout } = findSchemaField(scope, name, "structList");
-    const { read, write } = bindNested(layout, nested);
+    const { read, write } = codecOfNested(layout, nested);
     return {
       read: (outer) => outer.structs(slot).map(read),
       write: (outer, values) => outer.structs(slot, { size: layout, values }, write),
@@ -433,6 +431,7 @@ export function unionCodec<Value extends { readonly type: string }, Common = unk
     assert(encoding !== undefined, 'the table has no member "{}"', type);
     return members[type] = unionMember(layout, type, encoding);
   };
+  tableBinders.push(() => Object.keys(encodings).forEach(bind));
   return {
     size: layout,
     read: (struct) => {

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { fingerprintLine } from "../../../scripts/schema/fingerprint.ts";
 import { AssertionError } from "../../../src/base/assert.ts";
 import {
   kvAccessRuleLayout,
+  kvChangeLayout,
   kvCommandLayout,
   kvItemLayout,
   kvLeaseLayout,
@@ -16,11 +17,14 @@ import {
   group,
   integer,
   list,
+  nullable,
   structCodec,
   structField,
+  tableBinders,
   text,
   unionMember,
 } from "../../../src/wire/format/struct_codec.ts";
+import { viewFlat } from "../../../src/wire/format/struct_view.ts";
 import { buildFlat } from "../../../src/wire/format/struct_writer.ts";
 
 describe("a field table", () => {
@@ -36,6 +40,37 @@ describe("a field table", () => {
         expected,
       );
     }
+  });
+
+  it("binds a nested table only if its struct is present", () => {
+    let bindings = 0;
+    const counted: typeof integer = (scope, name) => {
+      bindings += 1;
+      return integer(scope, name);
+    };
+    const { read, write } = structCodec(kvChangeLayout, {
+      previous: nullable({ version: counted }),
+    });
+    const roundTrip = (previous: { version: number } | null): unknown =>
+      read(
+        viewFlat(buildFlat(kvChangeLayout, (root) => write(root, { previous })), kvChangeLayout),
+      );
+    assert.deepEqual(roundTrip(null), { previous: null });
+    assert.equal(bindings, 0);
+    assert.deepEqual(roundTrip({ version: 7 }), { previous: { version: 7 } });
+    assert.equal(bindings, 1);
+  });
+
+  it("matches the schema in every module of the product", async () => {
+    const source = new URL("../../../src/", import.meta.url);
+    const modules = readdirSync(source, { recursive: true, encoding: "utf8" })
+      .filter((path) => path.endsWith(".ts"))
+      .map((path) => new URL(path, source))
+      .filter((url) => readFileSync(url, "utf8").includes('/struct_codec.ts"'));
+    for (const url of modules) await import(url.href);
+    assert.ok(modules.length > 10, `found only ${modules.length} modules`);
+    // Binding a table appends the binders of its nested tables, which this loop visits too.
+    for (const bind of tableBinders) assert.doesNotThrow(bind);
   });
 
   const mistakes: Record<string, () => unknown> = {
