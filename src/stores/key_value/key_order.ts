@@ -201,9 +201,23 @@ export class KeyCursor {
     if (first === undefined) return NO_ENTRY;
     const id = first.run.ids[first.position]!;
     first.position += this.#direction;
-    if (first.position !== first.end) this.#reorderFirstCursor();
-    else this.#cursors.shift();
+    this.#settleFirstCursor();
     return id;
+  }
+
+  /**
+   * Skips some of the next entries whose keys are deleted. This is much faster than `next`, because
+   * it stays in one run and compares no keys.
+   */
+  skipDeleted(): void {
+    const first = this.#cursors[0];
+    if (first === undefined) return;
+    const { ids } = first.run;
+    for (let left = BATCH_SIZE; left > 0 && first.position !== first.end; left -= 1) {
+      if (this.#pages.isThere(ids[first.position]!)) break;
+      first.position += this.#direction;
+    }
+    this.#settleFirstCursor();
   }
 
   /** Yields all remaining entries in batches, not in key order. The cursor must be ascending. */
@@ -213,6 +227,12 @@ export class KeyCursor {
         yield run.ids.subarray(at, Math.min(at + BATCH_SIZE, end));
       }
     }
+  }
+
+  #settleFirstCursor(): void {
+    const { position, end } = this.#cursors[0]!;
+    if (position !== end) this.#reorderFirstCursor();
+    else this.#cursors.shift();
   }
 
   #reorderFirstCursor(): void {

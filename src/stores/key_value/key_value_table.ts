@@ -369,8 +369,8 @@ export class KeyValueTable {
    * Yields the entries of a range in key order or its reverse, as of a readable `revision` (0 means
    * now). The table must not change until the iteration ends.
    *
-   * Yields `NO_ENTRY` for each skipped entry, so that the caller can pause even within millions of
-   * deleted keys.
+   * Yields `NO_ENTRY` after skipping some entries, so that the caller can pause even within millions
+   * of deleted keys.
    */
   *walk(keys: KvKeys, revision: Index = 0, isDescending = false): Generator<EntryId, void> {
     const pages = this.#pages;
@@ -387,8 +387,13 @@ export class KeyValueTable {
     pages.hold();
     try {
       for (let id = cursor.next(); id !== NO_ENTRY; id = cursor.next()) {
-        if (isNow) yield pages.isThere(id) ? id : NO_ENTRY;
-        else yield pages.isDead(id) ? NO_ENTRY : history.versionOf(id, revision);
+        if (!isNow) yield pages.isDead(id) ? NO_ENTRY : history.versionOf(id, revision);
+        else if (pages.isThere(id)) yield id;
+        else {
+          // A busy lock or queue leaves as many deleted keys as the history retains.
+          cursor.skipDeleted();
+          yield NO_ENTRY;
+        }
       }
     } finally {
       pages.letGo();

@@ -14,6 +14,7 @@ import {
   PLAIN_RANGE,
 } from "../../../src/wire/key_value/kv_messages.ts";
 import { EntryPages } from "../../../src/stores/key_value/entry_pages.ts";
+import { KeyCursor } from "../../../src/stores/key_value/key_order.ts";
 import { KeyValueLeases } from "../../../src/stores/key_value/key_value_leases.ts";
 import { LineWorld } from "../../cli/line_world.ts";
 import { StoreProposer } from "../../cli/store_proposer.ts";
@@ -151,6 +152,23 @@ describe("the work of", () => {
         assert.deepEqual(await read(true), [keyAt(size / 2), keyAt(size / 2 + 1)]);
       });
     });
+  });
+
+  it("a read skips deleted keys in batches, in both directions", async () => {
+    const store = new KeyValueClient(await filledStore(2_000));
+    const keptKeys = [0, 1, 66, 131, 1_000, 1_999].map(keyAt);
+    for (let at = 0; at < 2_000; at += 1) {
+      if (!keptKeys.includes(keyAt(at))) await store.delete(keyAt(at));
+    }
+    for (const descending of [false, true]) {
+      const then = [{ list: "k/", order: { by: "key", descending } as const }];
+      const steps = await countCalls([[KeyCursor.prototype, "next"]], async () => {
+        const { results } = await store.transaction({ then });
+        const keys = results[0]!.items.map(({ key }) => textOf(key));
+        assert.deepEqual(keys, descending ? keptKeys.toReversed() : keptKeys);
+      });
+      assert.ok(steps < 50, `the read took ${steps} steps`);
+    }
   });
 
   it("a listing whose pages count the remaining keys is linear in the keys", async () => {
