@@ -104,7 +104,8 @@ export function* queryRange(
   const isDescending = order.descending && (isByKey || isByCreation);
   for (const id of ids ?? table.walk(keys, revision, isDescending)) {
     visited += 1;
-    if (visited % SKIPPED_KEYS_PER_STEP === 0) yield;
+    // `NO_ENTRY` can stand for a whole batch of deleted keys.
+    if (id === NO_ENTRY || visited % SKIPPED_KEYS_PER_STEP === 0) yield;
     if (id === NO_ENTRY) continue;
     count += 1;
     if (isByKey && !isFiltered && found.length === entriesMax) {

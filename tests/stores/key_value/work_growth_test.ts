@@ -7,6 +7,7 @@ import { describe, it } from "node:test";
 import { LIST_ITEMS_MAX } from "../../../src/base/limits.ts";
 import { prefixRange } from "../../../src/client/key_value/key_range.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
+import { runToCompletion } from "../../../src/core/state_machine/long_work.ts";
 import { decodeKvResult, encodeKvQuery } from "../../../src/wire/key_value/kv_codec.ts";
 import {
   type KvRange,
@@ -15,6 +16,8 @@ import {
 } from "../../../src/wire/key_value/kv_messages.ts";
 import { EntryPages } from "../../../src/stores/key_value/entry_pages.ts";
 import { KeyCursor } from "../../../src/stores/key_value/key_order.ts";
+import { queryRange } from "../../../src/stores/key_value/key_value_range.ts";
+import { KeyValueTable, NO_ENTRY } from "../../../src/stores/key_value/key_value_table.ts";
 import { KeyValueLeases } from "../../../src/stores/key_value/key_value_leases.ts";
 import { LineWorld } from "../../cli/line_world.ts";
 import { StoreProposer } from "../../cli/store_proposer.ts";
@@ -95,6 +98,45 @@ describe("a sorted range with a limit", () => {
   });
 });
 
+describe("a read among deleted keys that the history retains", () => {
+  // The keys are created out of order, so that they fill several overlapping runs.
+  const count = 14_000;
+  const created = Array.from({ length: count }, (_, at) => at * 6_007 % count);
+  const isKept = (number: number): boolean => number % 997 < 2;
+  const keptKeys = created.filter(isKept).map(keyAt).sort();
+
+  function startRead(descending: boolean): ReturnType<typeof queryRange> {
+    const table = new KeyValueTable();
+    table.history.begin(1);
+    const write = { found: NO_ENTRY, value: bytes("v"), revision: 2, attachment: null };
+    for (const number of created) table.put(bytes(keyAt(number)), write);
+    for (const number of created.filter((number) => !isKept(number))) {
+      table.delete(table.find(bytes(keyAt(number))), { op: "delete", revision: 3 });
+    }
+    const order = { by: "key", descending } as const;
+    return queryRange(table, { ...PLAIN_RANGE, keys: prefixRange(bytes("k/")), order });
+  }
+
+  for (const descending of [false, true]) {
+    it(`skips them in batches, in ${descending ? "descending" : "ascending"} order`, async () => {
+      const read = startRead(descending);
+      const moves = await countCalls([[KeyCursor.prototype, "next"]], () => {
+        const keys = runToCompletion(read).entries.map(({ key }) => textOf(key));
+        assert.deepEqual(keys, descending ? keptKeys.toReversed() : keptKeys);
+      });
+      assert.ok(moves < count / 32, `the cursor moved ${moves} times`);
+    });
+  }
+
+  it("can pause after each batch", async () => {
+    const read = startRead(false);
+    for (let isDone = false; !isDone;) {
+      const visits = await countCalls(KEY_VISITS, () => isDone = read.next().done === true);
+      assert.ok(visits < 100, `one step visited ${visits} keys`);
+    }
+  });
+});
+
 describe("the work of", () => {
   it("a transaction is linear in its puts", async () => {
     const searches: CountedMethod[] = [[Set.prototype, "has"], [Array.prototype, "some"]];
@@ -152,23 +194,6 @@ describe("the work of", () => {
         assert.deepEqual(await read(true), [keyAt(size / 2), keyAt(size / 2 + 1)]);
       });
     });
-  });
-
-  it("a read skips deleted keys in batches, in both directions", async () => {
-    const store = new KeyValueClient(await filledStore(2_000));
-    const keptKeys = [0, 1, 66, 131, 1_000, 1_999].map(keyAt);
-    for (let at = 0; at < 2_000; at += 1) {
-      if (!keptKeys.includes(keyAt(at))) await store.delete(keyAt(at));
-    }
-    for (const descending of [false, true]) {
-      const then = [{ list: "k/", order: { by: "key", descending } as const }];
-      const steps = await countCalls([[KeyCursor.prototype, "next"]], async () => {
-        const { results } = await store.transaction({ then });
-        const keys = results[0]!.items.map(({ key }) => textOf(key));
-        assert.deepEqual(keys, descending ? keptKeys.toReversed() : keptKeys);
-      });
-      assert.ok(steps < 50, `the read took ${steps} steps`);
-    }
   });
 
   it("a listing whose pages count the remaining keys is linear in the keys", async () => {
