@@ -127,6 +127,7 @@ export class SpaceMeter {
       historyBytes: store.history?.bytes() ?? 0,
       leaderStagedBytes: store.database?.isReplicatingWal ? store.database.stagedBytes ?? 0 : 0,
       hasEstimate: gate.snapshotBytes !== null,
+      classifiesWrites: store.addsData !== null,
       hasSnapshotFailed: taker.failure?.lacksSpace === true,
       hasShrunk: taker.hasShrunk,
       canCompact: taker.running !== null || this.#wouldSnapshotFreeSpace,

@@ -74,6 +74,8 @@ export interface SpaceSizes extends StateSizes {
   readonly isBlocked: boolean;
   /** True if the store estimates the size of its snapshot, so that the node notices a deletion. */
   readonly hasEstimate: boolean;
+  /** True if the store can tell which writes add data. */
+  readonly classifiesWrites: boolean;
   /** True if the last snapshot has run out of space. */
   readonly hasSnapshotFailed: boolean;
   /** True if the database has shrunk so much that a snapshot is due. */
@@ -312,7 +314,10 @@ function hasOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
   if (missingBytes <= 0) return false;
   if (availableBytes < LAST_SEGMENTS * sizes.segmentBytes) return true;
   const fitsWithoutLog = missingBytes - sizes.otherBytes < sizes.logBytes;
-  const fitsWithoutOtherFiles = missingBytes + SPACE_RESERVE_BYTES <= sizes.otherBytes;
+  // If the store cannot classify writes, its log stops at the usual margin, and deletions then fail.
+  // The leader must therefore restrict writes one segment earlier.
+  const marginBytes = SPACE_RESERVE_BYTES + (sizes.classifiesWrites ? 0 : sizes.segmentBytes);
+  const fitsWithoutOtherFiles = missingBytes + marginBytes <= sizes.otherBytes;
   return sizes.canCompact && fitsWithoutLog && !fitsWithoutOtherFiles;
 }
 

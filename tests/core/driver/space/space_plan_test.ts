@@ -27,6 +27,7 @@ function planFor(changes: Partial<SpaceSizes>) {
     freeableLogBytes: 0,
     backlogBytes: 0,
     hasEstimate: true,
+    classifiesWrites: true,
     hasSnapshotFailed: false,
     hasShrunk: false,
     canCompact: true,
@@ -94,6 +95,21 @@ describe("the plan for disk space", () => {
     const sizes = { freeBytes: 60, otherBytes: 70 };
     assert.equal(planFor(sizes).waivedReserveBytes, 0);
     assert.equal(planFor({ ...sizes, wouldRestrictWrites: false }).waivedReserveBytes, 46 * MIB);
+  });
+
+  it("finds typed state overdrawn a segment before other files stop its log", () => {
+    const sizes = { otherBytes: 70, classifiesWrites: false, wouldRestrictWrites: false };
+    const stateAt = (freeBytes: number): string => {
+      const plan = planFor({ ...sizes, freeBytes });
+      const fitsSegment = (freeBytes - 16) * MIB >= plan.waivedReserveBytes!;
+      return !fitsSegment ? "stopped" : plan.isOverdrawn ? "overdrawn" : "writing";
+    };
+    assert.deepEqual([78, 77, 62, 61].map(stateAt), [
+      "writing",
+      "overdrawn",
+      "overdrawn",
+      "stopped",
+    ]);
   });
 
   it("takes a snapshot before a change that would use its space, unless it is a shrink", () => {
