@@ -20,14 +20,18 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
  */
 const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967, 66034, 1368066];
 
-/** A restarted follower filled its log while it replayed, and its state then outgrew the reserve. */
-const KEPT_KEY_SEEDS = [41040];
+/**
+ * In the first, a restarted follower filled its log while it replayed, and its state then outgrew
+ * the reserve. In the second, a large and a small disk continued without another small one.
+ */
+const KEPT_KEY_SEEDS = [41040, 376848];
 
 /**
  * In the first, each retry of the log met a failing snapshot that had filled the disk. In the
- * second, a follower could not receive a snapshot, and the other one filled its disk.
+ * second, a follower could not receive a snapshot, and the other one filled its disk. In the third,
+ * two logs stopped beside other files before the leader had restricted writes.
  */
-const KEPT_TYPED_SEEDS = [342090, 342078];
+const KEPT_TYPED_SEEDS = [342090, 342078, 376869];
 
 const SEEDS = {
   sql: [...seedsOf(SQL_SPACE_SEEDS), ...shardOf(KEPT_SQL_SEEDS)],

@@ -109,10 +109,11 @@ class DiskSpaceRun {
     if (this.#workload.hasUnknownSize) await cluster.pause(RETRY_MS_MAX);
     failure = await this.#repeat(overflow.grow);
     assert.ok(failure === null, `Blocked writes after a deletion: ${failure}`);
-    // Two larger disks have continued without the small one. Only a larger disk helps that node.
+    // With a larger disk, a quorum can continue without one small disk. Only space helps that node.
     const sizeOf = ({ host }: Server) => host.disk.faults.capacityBytes;
     const small = servers.filter((one) => servers.some((other) => sizeOf(other) > sizeOf(one)));
-    if (small.length === 1) small[0]!.host.disk.faults.capacityBytes *= 2;
+    const left = small.length === 1 ? small : small.filter(hasStoppedLog);
+    if (left.length === 1) left[0]!.host.disk.faults.capacityBytes *= 2;
     await this.#requireCatchUp();
   }
 
@@ -318,6 +319,10 @@ class DiskSpaceRun {
     const [result] = await Promise.all([step.finally(() => isDone = true), retry(), retry()]);
     return result;
   }
+}
+
+function hasStoppedLog({ running }: Server): boolean {
+  return running!.status().noteCodes?.includes("disk_full") === true;
 }
 
 function isNearlyFull({ host: { disk } }: Server): boolean {
