@@ -109,11 +109,21 @@ class DiskSpaceRun {
     if (this.#workload.hasUnknownSize) await cluster.pause(RETRY_MS_MAX);
     failure = await this.#repeat(overflow.grow);
     assert.ok(failure === null, `Blocked writes after a deletion: ${failure}`);
-    // With a larger disk, a quorum can continue without one small disk. Only space helps that node.
+    // Two larger disks have continued without the small one, which now needs more space.
     const sizeOf = ({ host }: Server) => host.disk.faults.capacityBytes;
     const small = servers.filter((one) => servers.some((other) => sizeOf(other) > sizeOf(one)));
-    const left = small.length === 1 ? small : small.filter(hasStoppedLog);
-    if (left.length === 1) left[0]!.host.disk.faults.capacityBytes *= 2;
+    if (small.length === 1) small[0]!.host.disk.faults.capacityBytes *= 2;
+    if (small.length === 2) {
+      // The larger disk and a small one may have continued without the other small one.
+      const [lagging, another] = await this.#awaitCatchUp();
+      const isLeftBehind = lagging !== undefined && another === undefined &&
+        small.includes(lagging) && lagging !== cluster.leader && hasStoppedLog(lagging);
+      if (isLeftBehind) lagging.host.disk.faults.capacityBytes *= 2;
+      else {assert.ok(
+          lagging === undefined,
+          `Stuck follower: node ${lagging?.id} does not catch up`,
+        );}
+    }
     await this.#requireCatchUp();
   }
 
@@ -191,15 +201,19 @@ class DiskSpaceRun {
   }
 
   async #requireCatchUp(): Promise<void> {
+    const [lagging] = await this.#awaitCatchUp();
+    assert.ok(lagging === undefined, `Stuck follower: node ${lagging?.id} does not catch up`);
+  }
+
+  /** Returns the nodes that have not caught up in time. */
+  async #awaitCatchUp(): Promise<Server[]> {
     const cluster = this.#cluster;
     const indexOf = ({ running }: Server) => running!.status().appliedIndex;
     const index = Math.max(...cluster.servers.map(indexOf));
     const endMs = cluster.nowMs + 2 * WAIT_MS_MAX;
-    for (const server of cluster.servers) {
-      while (indexOf(server) < index) {
-        assert.ok(cluster.nowMs < endMs, `Stuck follower: node ${server.id} does not catch up`);
-        await cluster.pause(100);
-      }
+    for (;; await cluster.pause(100)) {
+      const lagging = cluster.servers.filter((server) => indexOf(server) < index);
+      if (lagging.length === 0 || cluster.nowMs >= endMs) return lagging;
     }
   }
 

@@ -207,7 +207,7 @@ export class KeyCursor {
 
   /**
    * Skips some of the next entries whose keys are deleted. This is much faster than `next`, because
-   * it stays in one run, and compares keys only once for the whole batch.
+   * it stays in one run, and reorders the runs only once per batch.
    */
   skipDeleted(): void {
     const first = this.#cursors[0];

@@ -317,7 +317,10 @@ export const ids: FieldEncoding<readonly string[]> = converted<Uint8Array, reado
 /** Describes a nested struct. Use a codec for a struct that occurs in several places. */
 type NestedStruct<Value> = Codec<Value> | FieldTable<Value>;
 
-/** Call this only while a table is bound, because each new codec stays in `tableBinders`. */
+/**
+ * Returns the given codec, or builds one from the given table. Never call it for each message,
+ * because every new codec stays in `tableBinders`.
+ */
 function codecOfNested<Value>(layout: StructLayout, nested: NestedStruct<Value>): Codec<Value> {
   const codec = nested as Codec<Value>;
   const { size } = codec;

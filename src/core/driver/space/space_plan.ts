@@ -314,9 +314,12 @@ function hasOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
   if (missingBytes <= 0) return false;
   if (availableBytes < LAST_SEGMENTS * sizes.segmentBytes) return true;
   const fitsWithoutLog = missingBytes - sizes.otherBytes < sizes.logBytes;
-  // If the store cannot classify writes, its log stops at the usual margin, and deletions then fail.
-  // The leader must therefore restrict writes one segment earlier.
-  const marginBytes = SPACE_RESERVE_BYTES + (sizes.classifiesWrites ? 0 : sizes.segmentBytes);
+  // If the store cannot classify writes, `reserveBesideOtherFiles` stops the log, and deletions then
+  // fail. The leader must therefore restrict writes one segment earlier.
+  const stopMarginBytes = STATE_FREE_BYTES_MIN + sizes.segmentBytes;
+  const marginBytes = sizes.classifiesWrites
+    ? SPACE_RESERVE_BYTES
+    : stopMarginBytes + sizes.segmentBytes;
   const fitsWithoutOtherFiles = missingBytes + marginBytes <= sizes.otherBytes;
   return sizes.canCompact && fitsWithoutLog && !fitsWithoutOtherFiles;
 }

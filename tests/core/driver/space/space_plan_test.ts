@@ -4,8 +4,8 @@ import { planSpace, type SpaceSizes } from "../../../../src/core/driver/space/sp
 
 const MIB = 2 ** 20;
 
-/** Plans for a snapshot of 100 MiB and a log of 80 MiB. All numbers are in MiB. */
-function planFor(changes: Partial<SpaceSizes>) {
+/** By default, the snapshot has 100 MiB and the log 80 MiB. All numbers are in MiB. */
+function planFor(changes: Partial<SpaceSizes>, snapshotBytes = 100) {
   const sizes = {
     freeBytes: 200,
     logFreeBytes: changes.freeBytes ?? 200,
@@ -20,8 +20,8 @@ function planFor(changes: Partial<SpaceSizes>) {
     incomingBytes: 0,
     isBlocked: false,
     hasDatabase: true,
-    nextSnapshotBytes: 100,
-    storedSnapshotBytes: 100,
+    nextSnapshotBytes: snapshotBytes,
+    storedSnapshotBytes: snapshotBytes,
     unwrittenBytes: null,
     saveBytes: 0,
     freeableLogBytes: 0,
@@ -37,7 +37,7 @@ function planFor(changes: Partial<SpaceSizes>) {
   };
   const scaled = Object.entries(sizes)
     .map(([name, value]) => [name, typeof value === "number" ? value * MIB : value]);
-  const snapshot = { bytesMin: 100 * MIB, bytesMax: 100 * MIB };
+  const snapshot = { bytesMin: snapshotBytes * MIB, bytesMax: snapshotBytes * MIB };
   return planSpace({ ...Object.fromEntries(scaled), snapshot });
 }
 
@@ -97,20 +97,21 @@ describe("the plan for disk space", () => {
     assert.equal(planFor({ ...sizes, wouldRestrictWrites: false }).waivedReserveBytes, 46 * MIB);
   });
 
-  it("finds typed state overdrawn a segment before other files stop its log", () => {
-    const sizes = { otherBytes: 70, classifiesWrites: false, wouldRestrictWrites: false };
-    const stateAt = (freeBytes: number): string => {
-      const plan = planFor({ ...sizes, freeBytes });
-      const fitsSegment = (freeBytes - 16) * MIB >= plan.waivedReserveBytes!;
-      return !fitsSegment ? "stopped" : plan.isOverdrawn ? "overdrawn" : "writing";
-    };
-    assert.deepEqual([78, 77, 62, 61].map(stateAt), [
-      "writing",
-      "overdrawn",
-      "overdrawn",
-      "stopped",
-    ]);
-  });
+  for (const segmentBytes of [16, 64]) {
+    it(`finds a typed node overdrawn one segment of ${segmentBytes} MiB before its log stops`, () => {
+      const sizes = { segmentBytes, classifiesWrites: false, wouldRestrictWrites: false };
+      const stateAt = (headroomBytes: number): string => {
+        // The snapshot needs 1,000 MiB, and the other files have 500.
+        const freeBytes = 500 + headroomBytes;
+        const plan = planFor({ ...sizes, freeBytes, otherBytes: 500, logBytes: 600 }, 1_000);
+        const fitsSegment = (freeBytes - segmentBytes) * MIB >= plan.waivedReserveBytes!;
+        return !fitsSegment ? "stopped" : plan.isOverdrawn ? "overdrawn" : "writing";
+      };
+      const stopsBelow = 16 + segmentBytes;
+      const states = [segmentBytes, segmentBytes - 1, 0, -1].map((at) => stateAt(stopsBelow + at));
+      assert.deepEqual(states, ["writing", "overdrawn", "overdrawn", "stopped"]);
+    });
+  }
 
   it("takes a snapshot before a change that would use its space, unless it is a shrink", () => {
     assert.ok(!planFor({ changeBytes: 60 }).needsSnapshot);
