@@ -103,7 +103,7 @@ describe("a read among deleted keys that the history retains", () => {
   const count = 14_000;
   const created = Array.from({ length: count }, (_, at) => at * 6_007 % count);
   const isKept = (number: number): boolean => number % 997 < 2;
-  const keptKeys = created.filter(isKept).map(keyAt).sort();
+  const keptKeys = created.filter(isKept).sort((a, b) => a - b).map(keyAt);
 
   function startRead(descending: boolean): ReturnType<typeof queryRange> {
     const table = new KeyValueTable();
