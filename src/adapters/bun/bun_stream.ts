@@ -129,7 +129,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   #deliver(chunk: Uint8Array): void {
     if (this.#isClosing || this.#isCloseReported) {
-      if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
+      this.#lingerTimer?.onDiscarded(chunk.length);
       return;
     }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
@@ -174,9 +174,12 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   #startLingerTimer(): void {
-    if (!this.#isClosed) {
-      this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.destroy());
-    }
+    if (this.#isClosed) return;
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, {
+      pause: () => this.#socket.pause(),
+      resume: () => this.#socket.resume(),
+      destroy: () => this.destroy(),
+    });
   }
 
   closed(error: Error | null): void {

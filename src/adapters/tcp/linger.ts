@@ -9,6 +9,9 @@
  * - The client is still sending, for example a request that was rejected early. Closing the socket
  *   would reset the connection before the client reads the response.
  *
+ * Discarded input still costs memory and garbage collections. Hundreds of rejected uploads could
+ * block the event loop for seconds, so all closing sockets pause after a few mebibytes.
+ *
  * @module
  */
 import { clearTimeout, setTimeout } from "node:timers";
@@ -25,39 +28,77 @@ const RECEIVING_MS_MAX = 30_000;
 /** This much fits into the peer's receive buffer, so it arrives even if the peer reads slowly. */
 const SMALL_BYTES = 64 * 1024;
 
+export const DISCARDED_BYTES_PER_TURN: number = 4 * 1024 * 1024;
+
+interface ClosingSocket {
+  pause(): void;
+  resume(): void;
+  destroy(): void;
+}
+
 export class Linger {
-  /** The stream sets this whenever it discards incoming data. */
-  hasDiscardedInput = false;
+  /** The lingers of all accepted sockets in this process. */
+  static readonly #accepted = new Set<Linger>();
+  /** The input that those sockets have discarded since their last pause. */
+  static #discardedBytes = 0;
+  static #isPaused = false;
+  #hasDiscardedInput = false;
   readonly #acceptedConnection: AcceptedConnection | null;
-  readonly #closeSocket: () => void;
+  readonly #socket: ClosingSocket;
   #timer: ReturnType<typeof setTimeout>;
   #waitedMs = 0;
   #idleMs = 0;
 
   /** `accepted` is null for an outbound socket. */
-  constructor(accepted: AcceptedConnection | null, close: () => void) {
+  constructor(accepted: AcceptedConnection | null, socket: ClosingSocket) {
     this.#acceptedConnection = accepted;
-    this.#closeSocket = close;
+    this.#socket = socket;
     this.#timer = setTimeout(
       () => this.#checkLingerTimeout(),
       accepted === null ? LINGER_MS : TICK_MS,
     );
+    if (accepted === null) return;
+    Linger.#accepted.add(this);
+    if (Linger.#isPaused) socket.pause();
+  }
+
+  onDiscarded(bytes: number): void {
+    if (this.#acceptedConnection === null) return;
+    this.#hasDiscardedInput = true;
+    Linger.#discardedBytes += bytes;
+    if (Linger.#discardedBytes >= DISCARDED_BYTES_PER_TURN) Linger.#pauseAllBriefly();
   }
 
   cancel(): void {
     clearTimeout(this.#timer);
+    Linger.#accepted.delete(this);
+  }
+
+  static #pauseAllBriefly(): void {
+    if (Linger.#isPaused) return;
+    Linger.#isPaused = true;
+    for (const linger of Linger.#accepted) linger.#socket.pause();
+    setTimeout(() => {
+      Linger.#isPaused = false;
+      Linger.#discardedBytes = 0;
+      for (const linger of Linger.#accepted) {
+        // The input of this socket may have waited behind that of the others.
+        linger.#hasDiscardedInput = true;
+        linger.#socket.resume();
+      }
+    }, 0);
   }
 
   #checkLingerTimeout(): void {
     const accepted = this.#acceptedConnection;
-    if (accepted === null) return this.#closeSocket();
+    if (accepted === null) return this.#socket.destroy();
     this.#waitedMs += TICK_MS;
-    this.#idleMs = this.hasDiscardedInput ? 0 : this.#idleMs + TICK_MS;
-    this.hasDiscardedInput = false;
+    this.#idleMs = this.#hasDiscardedInput ? 0 : this.#idleMs + TICK_MS;
+    this.#hasDiscardedInput = false;
     if (this.#idleMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
       this.#timer = setTimeout(() => this.#checkLingerTimeout(), TICK_MS);
     } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {
       accepted.isClosing = true;
-    } else this.#closeSocket();
+    } else this.#socket.destroy();
   }
 }

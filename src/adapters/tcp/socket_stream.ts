@@ -110,7 +110,7 @@ export class SocketStream implements ByteStream {
     }
     this.#socket.on("data", (chunk: Uint8Array) => {
       if (!this.#isClosing && !this.#isCloseReported) handler.data(plainBytes(chunk));
-      else if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
+      else this.#lingerTimer?.onDiscarded(chunk.length);
     });
   }
 
@@ -167,6 +167,6 @@ export class SocketStream implements ByteStream {
 
   #startLingerTimer(): void {
     if (this.#socket.destroyed) return;
-    this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.#socket.destroy());
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, this.#socket);
   }
 }
