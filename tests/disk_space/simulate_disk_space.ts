@@ -118,11 +118,8 @@ class DiskSpaceRun {
       const [lagging, another] = await this.#awaitCatchUp();
       const isLeftBehind = lagging !== undefined && another === undefined &&
         small.includes(lagging) && lagging !== cluster.leader && hasStoppedLog(lagging);
+      assert.ok(!lagging || isLeftBehind, `Stuck follower: node ${lagging?.id} does not catch up`);
       if (isLeftBehind) lagging.host.disk.faults.capacityBytes *= 2;
-      else {assert.ok(
-          lagging === undefined,
-          `Stuck follower: node ${lagging?.id} does not catch up`,
-        );}
     }
     await this.#requireCatchUp();
   }

@@ -10,7 +10,8 @@
  *   would reset the connection before the client reads the response.
  *
  * Discarded input still costs memory and garbage collections. Hundreds of rejected uploads could
- * block the event loop for seconds, so all closing sockets pause after a few mebibytes.
+ * block the event loop for seconds. After the accepted sockets have together discarded 4 MiB, they
+ * therefore all pause until the next timer runs.
  *
  * @module
  */
@@ -28,7 +29,7 @@ const RECEIVING_MS_MAX = 30_000;
 /** This much fits into the peer's receive buffer, so it arrives even if the peer reads slowly. */
 const SMALL_BYTES = 64 * 1024;
 
-export const DISCARDED_BYTES_PER_TURN: number = 4 * 1024 * 1024;
+export const DISCARDED_BYTES_PER_PAUSE: number = 4 * 1024 * 1024;
 
 interface ClosingSocket {
   pause(): void;
@@ -37,7 +38,7 @@ interface ClosingSocket {
 }
 
 export class Linger {
-  /** The lingers of all accepted sockets in this process. */
+  /** The lingers of all accepted sockets in this process. The one that has read last is last. */
   static readonly #accepted = new Set<Linger>();
   /** The input that those sockets have discarded since their last pause. */
   static #discardedBytes = 0;
@@ -63,10 +64,11 @@ export class Linger {
   }
 
   onDiscarded(bytes: number): void {
-    if (this.#acceptedConnection === null) return;
+    if (!Linger.#accepted.delete(this)) return;
+    Linger.#accepted.add(this);
     this.#hasDiscardedInput = true;
     Linger.#discardedBytes += bytes;
-    if (Linger.#discardedBytes >= DISCARDED_BYTES_PER_TURN) Linger.#pauseAllBriefly();
+    if (Linger.#discardedBytes >= DISCARDED_BYTES_PER_PAUSE) Linger.#pauseAllBriefly();
   }
 
   cancel(): void {
@@ -81,8 +83,8 @@ export class Linger {
     setTimeout(() => {
       Linger.#isPaused = false;
       Linger.#discardedBytes = 0;
-      for (const linger of Linger.#accepted) {
-        // The input of this socket may have waited behind that of the others.
+      for (const linger of [...Linger.#accepted]) {
+        // Do not count the pause as idle time, because this socket may have unread input.
         linger.#hasDiscardedInput = true;
         linger.#socket.resume();
       }

@@ -128,12 +128,12 @@ export class SocketStream implements ByteStream {
   }
 
   pause(): void {
-    if (!this.#isClosing) this.#socket.pause();
+    if (!this.#isClosing) this.pauseSocket();
   }
 
   /** Does nothing before `start`, because the data would be lost without a handler. */
   resume(): void {
-    if (!this.#isClosing && this.#handler !== null) this.#socket.resume();
+    if (!this.#isClosing && this.#handler !== null) this.resumeSocket();
   }
 
   liftUnsentLimit(): void {
@@ -147,7 +147,7 @@ export class SocketStream implements ByteStream {
     this.#isClosing = true;
     // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
-    this.#socket.resume();
+    this.resumeSocket();
     this.#startLingerTimer();
     this.#socket.end();
   }
@@ -155,6 +155,14 @@ export class SocketStream implements ByteStream {
   destroy(): void {
     this.#isClosing = true;
     this.#socket.destroy();
+  }
+
+  protected pauseSocket(): void {
+    this.#socket.pause();
+  }
+
+  protected resumeSocket(): void {
+    this.#socket.resume();
   }
 
   #reportClosed(error: Error | null): void {
@@ -167,6 +175,10 @@ export class SocketStream implements ByteStream {
 
   #startLingerTimer(): void {
     if (this.#socket.destroyed) return;
-    this.#lingerTimer ??= new Linger(this.#acceptedConnection, this.#socket);
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, {
+      pause: () => this.pauseSocket(),
+      resume: () => this.resumeSocket(),
+      destroy: () => this.#socket.destroy(),
+    });
   }
 }

@@ -82,8 +82,8 @@ class EncryptedStream extends SocketStream {
     if ("Deno" in globalThis) this.#sourceHandle = _handle?._parent ?? null;
   }
 
-  override pause(): void {
-    super.pause();
+  protected override pauseSocket(): void {
+    super.pauseSocket();
     this.#isPaused = true;
     this.#sourceHandle?.readStop?.();
     // Stop again later, because a read in progress restarts reading.
@@ -92,15 +92,10 @@ class EncryptedStream extends SocketStream {
     }
   }
 
-  override resume(): void {
+  protected override resumeSocket(): void {
     this.#isPaused = false;
     this.#sourceHandle?.readStart?.();
-    super.resume();
-  }
-
-  override close(): void {
-    this.resume();
-    super.close();
+    super.resumeSocket();
   }
 }
 

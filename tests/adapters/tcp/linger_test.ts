@@ -7,7 +7,7 @@ import * as tls from "node:tls";
 import { UNREAD_MS_MAX } from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/adapters/detect.ts";
 import type { ByteStream } from "../../../src/base/runtime/runtime.ts";
-import { DISCARDED_BYTES_PER_TURN, Linger, LINGER_MS } from "../../../src/adapters/tcp/linger.ts";
+import { DISCARDED_BYTES_PER_PAUSE, Linger, LINGER_MS } from "../../../src/adapters/tcp/linger.ts";
 import {
   type AcceptedConnection,
   acceptedConnections,
@@ -113,7 +113,7 @@ describe("an accepted connection", () => {
       const closed = once(socket, "close");
       socket.on("data", (chunk) => bytes += chunk.length);
       resume();
-      socket.end(new Uint8Array(3 * DISCARDED_BYTES_PER_TURN));
+      socket.end(new Uint8Array(3 * DISCARDED_BYTES_PER_PAUSE));
       // A reset would reject this promise.
       await closed;
       assert.equal(bytes, 100);
@@ -131,13 +131,16 @@ describe("an accepted connection", () => {
       });
     const lingers = [lingerOf("sending"), lingerOf("silent"), lingerOf("outbound", null)];
     lingerOf("closed").cancel();
-    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_TURN);
+    // A pause from an earlier test may still be pending.
+    paused.delete("closed");
+    await eventually({ what: "no pause", look: () => paused.size === 0 || null });
+    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_PAUSE);
     lingers.push(lingerOf("later"));
     const pausedAtFirst = [...paused];
     await eventually({ what: "the end of the pause", look: () => paused.size === 0 || null });
-    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_TURN / 2);
+    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_PAUSE / 2);
     for (const linger of lingers) linger.cancel();
-    assert.deepEqual([pausedAtFirst, [...paused]], [["sending", "silent", "later"], []]);
+    assert.deepEqual([pausedAtFirst, [...paused]], [["silent", "sending", "later"], []]);
   });
 
   it("does not count a pause of its own process towards the client's idle time", async () => {

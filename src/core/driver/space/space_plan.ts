@@ -306,7 +306,7 @@ function shouldFinishChange(sizes: SpaceSizes, headroomBytes: number): boolean {
 
 /**
  * Other files may be temporary, so they make no node overdrawn while their removal would help. The
- * margin is for the log's next segment and for one change, which can both precede the next check.
+ * margin covers at least the log's next segment and one change, which can precede the next check.
  * The other files may also stay, so they never excuse the use of the last segments.
  */
 function hasOverdrawn(sizes: SpaceSizes, availableBytes: number): boolean {
