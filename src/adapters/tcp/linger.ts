@@ -38,7 +38,7 @@ interface ClosingSocket {
 }
 
 export class Linger {
-  /** The lingers of all accepted sockets in this process. The one that has read last is last. */
+  /** The lingers of all accepted sockets. The socket that has waited longest resumes first. */
   static readonly #accepted = new Set<Linger>();
   /** The input that those sockets have discarded since their last pause. */
   static #discardedBytes = 0;

@@ -9,7 +9,7 @@
  * @module
  */
 import { RequestWindow } from "../../base/collections/request_window.ts";
-import { type Applied, type RaftError, ShutdownError } from "../../base/errors.ts";
+import { type Applied, OverloadedError, type RaftError, ShutdownError } from "../../base/errors.ts";
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../base/types.ts";
 import { CommandAttempts, isTemporary } from "../../client/retry_rule.ts";
@@ -34,6 +34,12 @@ const TICK_MS = 250;
 /** The retry delay doubles up to the maximum, until a request succeeds. */
 const RETRY_MS = 20;
 const RETRY_MS_MAX = 160;
+/**
+ * If a retry is late, the event loop is busy. After an overload, the next delay is then this multiple
+ * of the lateness, up to the maximum. Otherwise the retries would lengthen every turn of the loop.
+ */
+const LATENESS_FACTOR = 4;
+const BUSY_RETRY_MS_MAX = 1_000;
 
 /** The gateway's route to the cluster, and the identity of its client. */
 export interface ClusterAccess {
@@ -100,6 +106,9 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   #idsToRetry: number[] = [];
   #retryDelayMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
+  #retryDueMs = 0;
+  /** The least delay after an overload. It is 0 except while late retries are running. */
+  #busyDelayMs = 0;
   /** New command ids need the leader's log time, because the local one is old after a partition. */
   #leaderLogTimeMs: LogTimeMs = 0;
 
@@ -168,9 +177,8 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     pending.lastError = error;
     if (!this.#mayRetry(pending, error)) return this.#fail(correlationId, error);
     this.#idsToRetry.push(correlationId);
-    if (this.#retryTimer !== null) return;
-    this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryDelayMs);
-    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, RETRY_MS_MAX);
+    const busyDelayMs = error instanceof OverloadedError ? this.#busyDelayMs : 0;
+    this.#retryWithin(Math.max(this.#retryDelayMs, busyDelayMs));
   }
 
   queryFailed(correlationId: number, error: RaftError): void {
@@ -234,8 +242,23 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     return (error instanceof ForwardedError ? error.answer : this.#access.requests).logTimeMs;
   }
 
+  /** Replaces a later timer, so that a keep-alive does not wait for the delay of another request. */
+  #retryWithin(delayMs: number): void {
+    const { clock } = this.#access;
+    const dueMs = clock.nowMs() + delayMs;
+    if (this.#retryTimer !== null) {
+      if (this.#retryDueMs <= dueMs) return;
+      clock.clearTimer(this.#retryTimer);
+    }
+    this.#retryDueMs = dueMs;
+    this.#retryTimer = clock.setTimer(() => this.#retry(), delayMs);
+    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, RETRY_MS_MAX);
+  }
+
   #retry(): void {
     this.#retryTimer = null;
+    const lateMs = this.#access.clock.nowMs() - this.#retryDueMs;
+    this.#busyDelayMs = Math.min(LATENESS_FACTOR * lateMs, BUSY_RETRY_MS_MAX);
     const correlationIds = this.#idsToRetry;
     this.#idsToRetry = [];
     for (const correlationId of correlationIds) {
@@ -244,6 +267,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
       if (this.#protocol.isGone?.(pending.caller)) this.#fail(correlationId, null);
       else this.#attempt(correlationId, pending);
     }
+    this.#busyDelayMs = 0;
   }
 
   #armTick(): void {

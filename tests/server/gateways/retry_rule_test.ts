@@ -4,7 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type Applied, NoQuorumError, type RaftError } from "../../../src/base/errors.ts";
+import {
+  type Applied,
+  NoQuorumError,
+  OverloadedError,
+  type RaftError,
+} from "../../../src/base/errors.ts";
 import { REQUEST_WINDOW_MS } from "../../../src/base/limits.ts";
 import type { Requests } from "../../../src/core/driver/requests/requests.ts";
 import {
@@ -93,7 +98,8 @@ function gatewayWorld(script: Script, ids: Uint8Array[]) {
     commandIds: new RequestIds(random),
   });
   const node = { clock, maxRequestBytes: 1024 } as unknown as EtcdNode;
-  return { clock, requests, finish, calls, etcd: new ClusterClient({ ...shared, node, random }) };
+  const etcd = new ClusterClient({ ...shared, node, random });
+  return { clock, requests, finish, calls, etcd, forwarder: shared.forwarder };
 }
 
 const httpApi: Entrance = (script, ids) => {
@@ -227,5 +233,50 @@ describe("RetryLoop", () => {
     etcd.propose(COMMAND, sink);
     clock.advance(1_000);
     assert.deepEqual(outcomes, ["no", "yes"]);
+  });
+});
+
+describe("a gateway whose retry is late", () => {
+  const overload = new OverloadedError("The node is busy");
+
+  /** Fails every attempt locally, and runs the first retry this late. */
+  function retryLate(error: RaftError, lateMs: number) {
+    const { clock, calls, forwarder } = gatewayWorld({ steps: [] }, []);
+    let attemptCount = 0;
+    forwarder.proposeTo = (_id, _command, sink, correlationId) => {
+      attemptCount += 1;
+      sink.proposalFailed(correlationId, error);
+    };
+    const propose = (): void => void calls.propose(COMMAND, null).catch(() => {});
+    const nextDelayMs = (): number => {
+      const [startMs, before] = [clock.atMs, attemptCount];
+      while (attemptCount === before && clock.atMs < startMs + 2_000) clock.advance(clock.atMs + 1);
+      return clock.atMs - startMs;
+    };
+    propose();
+    // The first retry is due after 20 ms.
+    clock.atMs = 20 + lateMs;
+    clock.advance(clock.atMs);
+    return { propose, nextDelayMs };
+  }
+
+  it("waits longer after an overload, but at most one second", () => {
+    const delays = [0, 5, 200, 900].map((lateMs) => retryLate(overload, lateMs).nextDelayMs());
+    assert.deepEqual(delays, [40, 40, 800, 1_000]);
+  });
+
+  it("waits the usual time after another error", () => {
+    assert.equal(retryLate(new NoQuorumError("No leader is known"), 900).nextDelayMs(), 40);
+  });
+
+  it("waits the usual time again after a punctual retry", () => {
+    const { nextDelayMs } = retryLate(overload, 900);
+    assert.deepEqual([nextDelayMs(), nextDelayMs()], [1_000, 80]);
+  });
+
+  it("does not let a new request wait for that delay", () => {
+    const { propose, nextDelayMs } = retryLate(overload, 900);
+    propose();
+    assert.equal(nextDelayMs(), 80);
   });
 });
