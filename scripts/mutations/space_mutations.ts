@@ -102,7 +102,7 @@ export const spaceMutations: readonly Mutation[] = [
     fault: "Another program's temporary file makes a node overdrawn.",
     simulator: "sqlSpace",
     file: PLAN,
-    find: "missingBytes + SPACE_RESERVE_BYTES <= sizes.otherBytes",
+    find: "missingBytes + marginBytes <= sizes.otherBytes",
     replace: "false",
   },
   {
