@@ -10,6 +10,16 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 /** Shell script that writes a message, closes the channel and then creates a marker file. */
 const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; : > "$0"';
 
+/** Prints the last 5 of 3,000,003 bytes. It uses Node, because a machine may lack other programs. */
+const TAIL_PROGRAM = `
+  let text = "";
+  process.stdin.on("data", (chunk) => {
+    text += chunk;
+    if (text.length < 3_000_003) return;
+    process.stdout.write(text.slice(2_999_998), () => process.exit());
+  });
+`;
+
 const INHERITANCE = { ignoresHangup: false, descriptors: [] };
 
 function startScript(script: string, ...args: string[]) {
@@ -20,7 +30,7 @@ function startScript(script: string, ...args: string[]) {
 
 describe("startSystemHelper", () => {
   it("delivers writes that exceed the kernel's buffer whole and in order", async () => {
-    const { pipe, ended, received } = startScript("head -c 3000003 <&4 | tail -c 5 >&3");
+    const { pipe, ended, received } = startScript('node -e "$0" <&4 >&3', TAIL_PROGRAM);
     for (const text of ["x".repeat(3_000_000), "a", "bc"]) pipe.write(text);
     assert.equal(await received, "xxabc");
     pipe.close();
@@ -28,7 +38,7 @@ describe("startSystemHelper", () => {
   });
 
   it("ends a pending read and the helper's input when the pipe is closed", async () => {
-    const { pipe, ended, received } = startScript("cat <&4");
+    const { pipe, ended, received } = startScript("read line <&4");
     pipe.close();
     pipe.close();
     pipe.write("too late");
