@@ -8,6 +8,7 @@ import { joinAddress } from "../../base/address.ts";
 import { plainBytes } from "../../base/bytes.ts";
 import { KEEP_ALIVE_MS } from "../../base/limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../../base/runtime/runtime.ts";
+import { SocketInput } from "../tcp/input_pacing.ts";
 import { Linger } from "../tcp/linger.ts";
 import {
   type AcceptedConnection,
@@ -29,6 +30,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: BunSocket;
+  readonly #input: SocketInput;
   readonly #acceptedConnection: AcceptedConnection | null;
   /** The chunks that the kernel has not accepted yet. */
   readonly #writeQueue: Uint8Array[] = [];
@@ -50,6 +52,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   constructor(socket: BunSocket, { certificate = null, isDialed = false }: BunStreamOptions = {}) {
     this.#socket = socket;
+    this.#input = new SocketInput(socket);
     socket.data = this;
     this.certificate = certificate;
     this.remoteAddress = remoteAddressOf(socket);
@@ -92,11 +95,15 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   pause(): void {
-    if (!this.#isClosing) this.#socket.pause();
+    if (!this.#isClosing) this.#input.pause();
   }
 
   resume(): void {
-    if (!this.#isClosing) this.#socket.resume();
+    if (!this.#isClosing) this.#input.resume();
+  }
+
+  setPaced(isPaced: boolean): void {
+    if (!this.#isClosing) this.#input.setPaced(isPaced);
   }
 
   liftUnsentLimit(): void {
@@ -109,7 +116,8 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.#isClosing = true;
     // Keep the process alive until the queued data has been sent.
     this.#socket.ref();
-    this.#socket.resume();
+    this.#input.setPaced(this.#acceptedConnection !== null);
+    this.#input.resume();
     this.#startLingerTimer();
     this.#sendFinAfterFlush();
   }
@@ -128,8 +136,9 @@ export class BunStream implements ByteStream, BunSocketEvents {
   }
 
   #deliver(chunk: Uint8Array): void {
+    this.#input.onInput();
     if (this.#isClosing || this.#isCloseReported) {
-      this.#lingerTimer?.onDiscarded(chunk.length);
+      if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
       return;
     }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));
@@ -153,6 +162,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   remoteEnded(): void {
     this.#hasRemoteEnded = true;
+    this.#input.onEnd();
     if (this.#handler !== null || this.#acceptedConnection === null) this.#onRemoteEnd();
   }
 
@@ -175,16 +185,13 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   #startLingerTimer(): void {
     if (this.#isClosed) return;
-    this.#lingerTimer ??= new Linger(this.#acceptedConnection, {
-      pause: () => this.#socket.pause(),
-      resume: () => this.#socket.resume(),
-      destroy: () => this.destroy(),
-    });
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.destroy());
   }
 
   closed(error: Error | null): void {
     if (this.#acceptedConnection !== null) acceptedConnections.remove(this.#acceptedConnection);
     this.#isClosed = true;
+    this.#input.onEnd();
     // Pending requests may refer to this stream for a long time, and no budget counts it any more.
     this.#writeQueue.length = 0;
     this.#queuedBytes = 0;

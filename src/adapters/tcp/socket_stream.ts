@@ -20,6 +20,7 @@ import { joinAddress } from "../../base/address.ts";
 import { plainBytes } from "../../base/bytes.ts";
 import { KEEP_ALIVE_MS } from "../../base/limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../../base/runtime/runtime.ts";
+import { SocketInput } from "./input_pacing.ts";
 import { Linger } from "./linger.ts";
 import {
   type AcceptedConnection,
@@ -53,6 +54,10 @@ export class SocketStream implements ByteStream {
   readonly remoteAddress: string;
   readonly certificate: PeerCertificate | null;
   readonly #socket: net.Socket;
+  readonly #input = new SocketInput({
+    pause: () => this.pauseSocket(),
+    resume: () => this.resumeSocket(),
+  });
   #handler: ByteStreamHandler | null = null;
   /** Stores how the stream ended, in case no handler is attached yet. */
   #closeResult: { readonly error: Error | null } | null = null;
@@ -79,6 +84,7 @@ export class SocketStream implements ByteStream {
       this.#reportClosed(networkError(`Connection to "${this.remoteAddress}" failed`, error));
     });
     socket.on("end", () => {
+      this.#input.onEnd();
       if (!isAccepted) {
         this.#reportClosed(null);
         this.#startLingerTimer();
@@ -90,6 +96,7 @@ export class SocketStream implements ByteStream {
       }
     });
     socket.on("close", () => {
+      this.#input.onEnd();
       this.#reportClosed(null);
       this.#lingerTimer?.cancel();
       if (this.#acceptedConnection !== null) acceptedConnections.remove(this.#acceptedConnection);
@@ -109,8 +116,9 @@ export class SocketStream implements ByteStream {
       return;
     }
     this.#socket.on("data", (chunk: Uint8Array) => {
+      this.#input.onInput();
       if (!this.#isClosing && !this.#isCloseReported) handler.data(plainBytes(chunk));
-      else this.#lingerTimer?.onDiscarded(chunk.length);
+      else if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
     });
   }
 
@@ -128,12 +136,16 @@ export class SocketStream implements ByteStream {
   }
 
   pause(): void {
-    if (!this.#isClosing) this.pauseSocket();
+    if (!this.#isClosing) this.#input.pause();
   }
 
   /** Does nothing before `start`, because the data would be lost without a handler. */
   resume(): void {
-    if (!this.#isClosing && this.#handler !== null) this.resumeSocket();
+    if (!this.#isClosing && this.#handler !== null) this.#input.resume();
+  }
+
+  setPaced(isPaced: boolean): void {
+    if (!this.#isClosing) this.#input.setPaced(isPaced);
   }
 
   liftUnsentLimit(): void {
@@ -147,7 +159,8 @@ export class SocketStream implements ByteStream {
     this.#isClosing = true;
     // Keep the process alive until the buffered data has been sent.
     this.#socket.ref();
-    this.resumeSocket();
+    this.#input.setPaced(this.#acceptedConnection !== null);
+    this.#input.resume();
     this.#startLingerTimer();
     this.#socket.end();
   }
@@ -175,10 +188,6 @@ export class SocketStream implements ByteStream {
 
   #startLingerTimer(): void {
     if (this.#socket.destroyed) return;
-    this.#lingerTimer ??= new Linger(this.#acceptedConnection, {
-      pause: () => this.pauseSocket(),
-      resume: () => this.resumeSocket(),
-      destroy: () => this.#socket.destroy(),
-    });
+    this.#lingerTimer ??= new Linger(this.#acceptedConnection, () => this.#socket.destroy());
   }
 }

@@ -37,6 +37,7 @@ export class OpeningStream implements ByteStream {
   /** The chunks written before the underlying stream existed. */
   #bufferedWrites: Uint8Array[] = [];
   #isPaused = false;
+  #isPaced = false;
   /** True if `close` or `destroy` was called before the underlying stream existed. */
   #isClosing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
@@ -79,6 +80,11 @@ export class OpeningStream implements ByteStream {
   resume(): void {
     this.#isPaused = false;
     this.#stream?.resume();
+  }
+
+  setPaced(isPaced: boolean): void {
+    this.#isPaced = isPaced;
+    this.#stream?.setPaced?.(isPaced);
   }
 
   close(): void {
@@ -129,6 +135,7 @@ export class OpeningStream implements ByteStream {
     this.#stopLingerTimer();
     this.#stream = stream;
     stream.start(handler);
+    stream.setPaced?.(this.#isPaced);
     if (this.#isPaused) stream.pause();
     else stream.resume();
   }

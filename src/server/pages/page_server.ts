@@ -218,6 +218,7 @@ class PageConnection implements ByteStreamHandler {
     options.connections.add(this);
     this.#startIdleTimer();
     stream.start(this);
+    stream.setPaced?.(true);
   }
 
   get isSending(): boolean {

@@ -7,9 +7,8 @@ import * as tls from "node:tls";
 import { UNREAD_MS_MAX } from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/adapters/detect.ts";
 import type { ByteStream } from "../../../src/base/runtime/runtime.ts";
-import { DISCARDED_BYTES_PER_PAUSE, Linger, LINGER_MS } from "../../../src/adapters/tcp/linger.ts";
+import { LINGER_MS } from "../../../src/adapters/tcp/linger.ts";
 import {
-  type AcceptedConnection,
   acceptedConnections,
   readConnectionTables,
 } from "../../../src/adapters/tcp/stalled_connections.ts";
@@ -106,41 +105,19 @@ describe("an accepted connection", () => {
     await Promise.all(cases.flatMap((one) => [readLate(false, one), readLate(true, one)]));
   });
 
-  it("reads the whole upload of each rejected client, although it pauses", async () => {
+  it("reads the whole upload of each rejected client", async () => {
     await Promise.all([false, true, false, true].map(async (isSecure) => {
       const { socket, state, resume } = await request(isSecure, { bytes: 100, server: "closes" });
       let bytes = 0;
       const closed = once(socket, "close");
       socket.on("data", (chunk) => bytes += chunk.length);
       resume();
-      socket.end(new Uint8Array(3 * DISCARDED_BYTES_PER_PAUSE));
+      socket.end(new Uint8Array(LARGE_BYTES));
       // A reset would reject this promise.
       await closed;
       assert.equal(bytes, 100);
       await eventually({ what: "the close", look: () => state.isClosed || null });
     }));
-  });
-
-  it("pauses with all closing connections after they have discarded much input", async () => {
-    const paused = new Set<string>();
-    const lingerOf = (name: string, accepted: object | null = {}): Linger =>
-      new Linger(accepted as AcceptedConnection | null, {
-        pause: () => paused.add(name),
-        resume: () => paused.delete(name),
-        destroy: () => {},
-      });
-    const lingers = [lingerOf("sending"), lingerOf("silent"), lingerOf("outbound", null)];
-    lingerOf("closed").cancel();
-    // A pause from an earlier test may still be pending.
-    paused.delete("closed");
-    await eventually({ what: "no pause", look: () => paused.size === 0 || null });
-    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_PAUSE);
-    lingers.push(lingerOf("later"));
-    const pausedAtFirst = [...paused];
-    await eventually({ what: "the end of the pause", look: () => paused.size === 0 || null });
-    lingers[0]!.onDiscarded(DISCARDED_BYTES_PER_PAUSE / 2);
-    for (const linger of lingers) linger.cancel();
-    assert.deepEqual([pausedAtFirst, [...paused]], [["silent", "sending", "later"], []]);
   });
 
   it("does not count a pause of its own process towards the client's idle time", async () => {

@@ -54,6 +54,7 @@ export class HttpConnection implements ByteStreamHandler {
     this.#options = { ...options, closed: (fault) => this.#finishClose(fault) };
     this.#firstBytesTimer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
     stream.start(this);
+    stream.setPaced?.(true);
   }
 
   data(chunk: Uint8Array): void {
@@ -69,6 +70,8 @@ export class HttpConnection implements ByteStreamHandler {
     }
     if (isHttp2 && this.#options.acceptsCalls?.() === false) return this.cut();
     this.#options.clock.clearTimer(this.#firstBytesTimer);
+    // One HTTP/2 connection carries all requests of its client, including the lock renewals.
+    if (isHttp2) this.#stream.setPaced?.(false);
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
     this.#closeAtCertificateExpiry(this.#protocol);

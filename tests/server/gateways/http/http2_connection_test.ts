@@ -19,6 +19,11 @@ import {
 const START = "headers :status=200 content-type=application/grpc";
 
 describe("Http2Connection", () => {
+  it("is paced only until its preface has arrived", () => {
+    const peers = [new Http2Peer(), Http2Peer.opened()];
+    assert.deepEqual(peers.map(({ stream }) => stream.isPaced), [true, false]);
+  });
+
   it("accepts a call, and responds with headers, a message and a status", async () => {
     const peer = Http2Peer.opened();
     const { call, events, messages } = peer.call(1, "/etcdserverpb.KV/Range?", "key");

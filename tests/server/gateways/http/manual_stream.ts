@@ -7,6 +7,7 @@ export class ManualStream implements ByteStream {
   /** The test sets this to simulate bytes that the OS has not accepted yet. */
   writeBufferedBytes = 0;
   isPaused = false;
+  isPaced = false;
   /** Whether this side has closed it. */
   isClosed = false;
   writeCount = 0;
@@ -21,6 +22,10 @@ export class ManualStream implements ByteStream {
     this.writeCount += 1;
     if (!this.isClosed) this.#written.push(bytes.slice());
     return true;
+  }
+
+  setPaced(isPaced: boolean): void {
+    this.isPaced = isPaced;
   }
 
   pause(): void {
