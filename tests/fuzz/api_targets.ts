@@ -12,6 +12,7 @@ import { Problem } from "../../src/server/gateways/api/problems.ts";
 import { percentDecode, percentEncode } from "../../src/server/gateways/api/request_text.ts";
 import { handleRequest } from "../../src/server/gateways/api/router.ts";
 import { Http1Connection } from "../../src/server/gateways/http/http1/http1_connection.ts";
+import { RetryQueue } from "../../src/server/gateways/retry_queue.ts";
 import { ManualClock } from "../kit/manual_clock.ts";
 import { requestBytes } from "../server/gateways/api/api_messages.ts";
 import { ManualStream } from "../server/gateways/http/manual_stream.ts";
@@ -44,6 +45,7 @@ async function serve(input: Uint8Array): Promise<void> {
     },
     forwarder: { proposeTo: (...[, , sink, id]) => sink.proposalFailed(id, stopped) },
     commandIds,
+    retries: new RetryQueue(clock),
     authorizer: null,
     clientName: "fuzzer",
     connection: { unreadBytes: 0 },

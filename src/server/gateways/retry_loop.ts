@@ -9,7 +9,8 @@
  * @module
  */
 import { RequestWindow } from "../../base/collections/request_window.ts";
-import { type Applied, OverloadedError, type RaftError, ShutdownError } from "../../base/errors.ts";
+import { WorkQueue } from "../../base/collections/work_queue.ts";
+import { type Applied, type RaftError, ShutdownError } from "../../base/errors.ts";
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../base/types.ts";
 import { CommandAttempts, isTemporary } from "../../client/retry_rule.ts";
@@ -28,18 +29,13 @@ import type {
 import { errorCodeOf } from "../node/clients/error_code.ts";
 import { ForwardedError } from "../node/clients/forwarder.ts";
 import type { UnsentResponses } from "../../core/driver/unsent_responses.ts";
+import type { RetryingConnection, RetryQueue } from "./retry_queue.ts";
 
 /** Deadlines are counted in ticks, because reading the clock for every request is slow. */
 const TICK_MS = 250;
 /** The retry delay doubles up to the maximum, until a request succeeds. */
 const RETRY_MS = 20;
 const RETRY_MS_MAX = 160;
-/**
- * If a retry is late, the event loop is busy. After an overload, the next delay is then this multiple
- * of the lateness, up to the maximum. Otherwise the retries would lengthen every turn of the loop.
- */
-const LATENESS_FACTOR = 4;
-const BUSY_RETRY_MS_MAX = 1_000;
 
 /** The gateway's route to the cluster, and the identity of its client. */
 export interface ClusterAccess {
@@ -47,6 +43,8 @@ export interface ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "logTimeMs">;
   readonly forwarder: Pick<Requests, "proposeTo">;
   readonly commandIds: RequestIds;
+  /** All connections of the gateway share it. */
+  readonly retries: RetryQueue;
   /** Default: every result is delivered. */
   readonly responses?: UnsentResponses | undefined;
   /** Null if the client may do everything. */
@@ -93,7 +91,7 @@ interface PendingRequest<Caller> {
   lastError: RaftError | null;
 }
 
-export class RetryLoop<Caller> implements ProposalSink, QuerySink {
+export class RetryLoop<Caller> implements ProposalSink, QuerySink, RetryingConnection {
   readonly authorizer: Authorizer | null;
   readonly clientName: string | undefined;
   readonly #access: ClusterAccess;
@@ -103,12 +101,11 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   readonly #timeoutTicks: number;
   #tickCount = 0;
   #tickTimer: TimerHandle | null = null;
+  /** The requests that wait for the retry timer, and those that then wait for the retry queue. */
   #idsToRetry: number[] = [];
+  readonly #dueIds = new WorkQueue<number>();
   #retryDelayMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
-  #retryDueMs = 0;
-  /** The least delay after an overload. It is 0 except while late retries are running. */
-  #busyDelayMs = 0;
   /** New command ids need the leader's log time, because the local one is old after a partition. */
   #leaderLogTimeMs: LogTimeMs = 0;
 
@@ -177,12 +174,23 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     pending.lastError = error;
     if (!this.#mayRetry(pending, error)) return this.#fail(correlationId, error);
     this.#idsToRetry.push(correlationId);
-    const busyDelayMs = error instanceof OverloadedError ? this.#busyDelayMs : 0;
-    this.#retryWithin(Math.max(this.#retryDelayMs, busyDelayMs));
+    if (this.#retryTimer !== null) return;
+    this.#retryTimer = this.#access.clock.setTimer(() => this.#retry(), this.#retryDelayMs);
+    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, RETRY_MS_MAX);
   }
 
   queryFailed(correlationId: number, error: RaftError): void {
     this.proposalFailed(correlationId, error);
+  }
+
+  retryNext(): boolean {
+    const correlationId = this.#dueIds.take();
+    const pending = this.#pending.get(correlationId);
+    if (pending !== null) {
+      if (this.#protocol.isGone?.(pending.caller)) this.#fail(correlationId, null);
+      else this.#attempt(correlationId, pending);
+    }
+    return this.#dueIds.size > 0;
   }
 
   #startRequest(
@@ -242,32 +250,11 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     return (error instanceof ForwardedError ? error.answer : this.#access.requests).logTimeMs;
   }
 
-  /** Replaces a later timer, so that a keep-alive does not wait for the delay of another request. */
-  #retryWithin(delayMs: number): void {
-    const { clock } = this.#access;
-    const dueMs = clock.nowMs() + delayMs;
-    if (this.#retryTimer !== null) {
-      if (this.#retryDueMs <= dueMs) return;
-      clock.clearTimer(this.#retryTimer);
-    }
-    this.#retryDueMs = dueMs;
-    this.#retryTimer = clock.setTimer(() => this.#retry(), delayMs);
-    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, RETRY_MS_MAX);
-  }
-
   #retry(): void {
     this.#retryTimer = null;
-    const lateMs = this.#access.clock.nowMs() - this.#retryDueMs;
-    this.#busyDelayMs = Math.min(LATENESS_FACTOR * lateMs, BUSY_RETRY_MS_MAX);
-    const correlationIds = this.#idsToRetry;
+    for (const correlationId of this.#idsToRetry) this.#dueIds.add(correlationId);
     this.#idsToRetry = [];
-    for (const correlationId of correlationIds) {
-      const pending = this.#pending.get(correlationId);
-      if (pending === null) continue;
-      if (this.#protocol.isGone?.(pending.caller)) this.#fail(correlationId, null);
-      else this.#attempt(correlationId, pending);
-    }
-    this.#busyDelayMs = 0;
+    this.#access.retries.add(this);
   }
 
   #armTick(): void {

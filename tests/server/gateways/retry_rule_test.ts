@@ -4,12 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import {
-  type Applied,
-  NoQuorumError,
-  OverloadedError,
-  type RaftError,
-} from "../../../src/base/errors.ts";
+import { type Applied, NoQuorumError, type RaftError } from "../../../src/base/errors.ts";
 import { REQUEST_WINDOW_MS } from "../../../src/base/limits.ts";
 import type { Requests } from "../../../src/core/driver/requests/requests.ts";
 import {
@@ -25,6 +20,7 @@ import type { EtcdNode } from "../../../src/server/gateways/etcd/cluster/etcd_no
 import { ForwardedError } from "../../../src/server/node/clients/forwarder.ts";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { ScriptedCluster } from "../../client/scripted_node.ts";
+import { RetryQueue } from "../../../src/server/gateways/retry_queue.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { ManualBackend } from "../node/clients/client_service_world.ts";
@@ -89,7 +85,14 @@ function gatewayWorld(script: Script, ids: Uint8Array[]) {
     if (script.closes) sender.close();
     clock.advance(clock.nowMs() + 10_000);
   };
-  const shared = { requests, forwarder: { proposeTo }, authorizer: null, clientName: "test" };
+  const retries = new RetryQueue(clock);
+  const shared = {
+    requests,
+    forwarder: { proposeTo },
+    retries,
+    authorizer: null,
+    clientName: "test",
+  };
   const connection = { unreadBytes: 0 };
   const calls = new ClusterCalls({
     ...shared,
@@ -98,8 +101,7 @@ function gatewayWorld(script: Script, ids: Uint8Array[]) {
     commandIds: new RequestIds(random),
   });
   const node = { clock, maxRequestBytes: 1024 } as unknown as EtcdNode;
-  const etcd = new ClusterClient({ ...shared, node, random });
-  return { clock, requests, finish, calls, etcd, forwarder: shared.forwarder };
+  return { clock, requests, finish, calls, etcd: new ClusterClient({ ...shared, node, random }) };
 }
 
 const httpApi: Entrance = (script, ids) => {
@@ -233,50 +235,5 @@ describe("RetryLoop", () => {
     etcd.propose(COMMAND, sink);
     clock.advance(1_000);
     assert.deepEqual(outcomes, ["no", "yes"]);
-  });
-});
-
-describe("a gateway whose retry is late", () => {
-  const overload = new OverloadedError("The node is busy");
-
-  /** Fails every attempt locally, and runs the first retry this late. */
-  function retryLate(error: RaftError, lateMs: number) {
-    const { clock, calls, forwarder } = gatewayWorld({ steps: [] }, []);
-    let attemptCount = 0;
-    forwarder.proposeTo = (_id, _command, sink, correlationId) => {
-      attemptCount += 1;
-      sink.proposalFailed(correlationId, error);
-    };
-    const propose = (): void => void calls.propose(COMMAND, null).catch(() => {});
-    const nextDelayMs = (): number => {
-      const [startMs, before] = [clock.atMs, attemptCount];
-      while (attemptCount === before && clock.atMs < startMs + 2_000) clock.advance(clock.atMs + 1);
-      return clock.atMs - startMs;
-    };
-    propose();
-    // The first retry is due after 20 ms.
-    clock.atMs = 20 + lateMs;
-    clock.advance(clock.atMs);
-    return { propose, nextDelayMs };
-  }
-
-  it("waits longer after an overload, but at most one second", () => {
-    const delays = [0, 5, 200, 900].map((lateMs) => retryLate(overload, lateMs).nextDelayMs());
-    assert.deepEqual(delays, [40, 40, 800, 1_000]);
-  });
-
-  it("waits the usual time after another error", () => {
-    assert.equal(retryLate(new NoQuorumError("No leader is known"), 900).nextDelayMs(), 40);
-  });
-
-  it("waits the usual time again after a punctual retry", () => {
-    const { nextDelayMs } = retryLate(overload, 900);
-    assert.deepEqual([nextDelayMs(), nextDelayMs()], [1_000, 80]);
-  });
-
-  it("does not let a new request wait for that delay", () => {
-    const { propose, nextDelayMs } = retryLate(overload, 900);
-    propose();
-    assert.equal(nextDelayMs(), 80);
   });
 });

@@ -19,6 +19,7 @@ import type { Gateway, ServingNode } from "../../node/gateway.ts";
 import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
+import { RetryQueue } from "../retry_queue.ts";
 import { ApiConnection, type SharedApiState } from "./api_connection.ts";
 import { OpenTransactions } from "./open_transactions.ts";
 import { type SqlRoutes, sqlRoutesOf, withOrigin } from "./sql_requests.ts";
@@ -83,6 +84,7 @@ export class ApiPort implements Gateway {
       forwarders: new Forwarders(host.runtime, requests, host.port)
         .withLinger(host.port.certificate),
       commandIds: new RequestIds(host.runtime.random),
+      retries: new RetryQueue(host.clock),
       tokens: this.#acceptsTokens ? this.#tokenVerifier(host) : null,
       knownHosts: () => [
         this.#options.host,

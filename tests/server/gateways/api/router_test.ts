@@ -26,6 +26,7 @@ import { Http1Connection } from "../../../../src/server/gateways/http/http1/http
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { RaftNode } from "../../../../src/server/node/raft_node.ts";
 import { eventually } from "../../../e2e/kit/eventually.ts";
+import { RetryQueue } from "../../../../src/server/gateways/retry_queue.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { needsTool } from "../../../kit/tools.ts";
 import { ManualStream } from "../http/manual_stream.ts";
@@ -131,6 +132,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
       },
     },
     commandIds: new RequestIds(runtime.random),
+    retries: new RetryQueue(clock),
     authorizer: null,
     clientName: "test",
     connection: { unreadBytes: 0 },

@@ -11,6 +11,7 @@ import {
   RequestExpiredError,
   ShutdownError,
 } from "../../../../../src/base/errors.ts";
+import { RetryQueue } from "../../../../../src/server/gateways/retry_queue.ts";
 import { ClusterClient } from "../../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
 import { SimulatedWorld } from "../../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { encodeKvCommand, encodeKvResult } from "../../../../../src/wire/key_value/kv_codec.ts";
@@ -46,7 +47,8 @@ function clientWorld({ maxRequestBytes = 1024 } = {}) {
     maxRequestBytes,
   };
   const node = { clock, leader, nodeId, status, budgets: NO_BUDGETS, ...known };
-  const client = new ClusterClient({ node, requests, random, authorizer: null });
+  const retries = new RetryQueue(clock);
+  const client = new ClusterClient({ node, requests, retries, random, authorizer: null });
   const outcomes: unknown[] = [];
   const ask = (asked: Promise<unknown>) =>
     void asked.then((result) => outcomes.push(result), (error) => outcomes.push(error.message));
