@@ -65,6 +65,10 @@ export class BunStream implements ByteStream, BunSocketEvents {
     return this.#queuedBytes;
   }
 
+  get heldTurnCount(): number {
+    return this.#input.heldTurnCount;
+  }
+
   start(handler: ByteStreamHandler): void {
     const hasEvents = this.#chunksBeforeStart.length > 0 || this.#closeResult !== null ||
       this.#hasRemoteEnded;

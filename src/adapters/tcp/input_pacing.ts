@@ -8,6 +8,8 @@
  * _round_, in which each of them delivers input in at most one turn. The round ends with the first
  * turn that stays within the limit. Sockets that are not paced are read in every turn.
  *
+ * A TLS handshake is not paced. On Bun, neither is the data that arrives together with it.
+ *
  * @module
  */
 import { setImmediate } from "node:timers";
@@ -54,7 +56,8 @@ export class InputPacing {
   }
 
   onInput(input: SocketInput): void {
-    if (!this.#inputs.has(input)) return;
+    // Input from a held socket must not prolong the round. New sockets would starve all others.
+    if (input.isHeld || !this.#inputs.has(input)) return;
     this.#served.add(input);
     if (this.#isTurnSpent) return;
     const nowMs = this.#clock.nowMs();
@@ -85,6 +88,8 @@ export const inputPacing: InputPacing = new InputPacing({
 
 /** The reading side of one socket. It reads unless its stream has paused it, or the pacing holds it. */
 export class SocketInput {
+  /** See `ByteStream.heldTurnCount`. */
+  heldTurnCount = 0;
   readonly #socket: PausableSocket;
   readonly #pacing: InputPacing;
   #isPaused = false;
@@ -94,6 +99,10 @@ export class SocketInput {
   constructor(socket: PausableSocket, pacing: InputPacing = inputPacing) {
     this.#socket = socket;
     this.#pacing = pacing;
+  }
+
+  get isHeld(): boolean {
+    return this.#isHeld;
   }
 
   pause(): void {
@@ -125,6 +134,7 @@ export class SocketInput {
   }
 
   setHeld(isHeld: boolean): void {
+    if (isHeld || this.#isHeld) this.heldTurnCount += 1;
     if (isHeld === this.#isHeld) return;
     this.#isHeld = isHeld;
     if (this.#isPaused) return;

@@ -107,6 +107,10 @@ export class SocketStream implements ByteStream {
     return this.#socket.writableLength;
   }
 
+  get heldTurnCount(): number {
+    return this.#input.heldTurnCount;
+  }
+
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
     const ending = this.#closeResult;

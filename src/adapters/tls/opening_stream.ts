@@ -61,6 +61,10 @@ export class OpeningStream implements ByteStream {
     return this.#stream?.writeBufferedBytes ?? early;
   }
 
+  get heldTurnCount(): number {
+    return this.#stream?.heldTurnCount ?? 0;
+  }
+
   start(handler: ByteStreamHandler): void {
     this.#handler = handler;
   }

@@ -26,6 +26,7 @@ import {
 } from "../../base/limits.ts";
 import type { OpenListener } from "../node/port/named_listener.ts";
 import { afterExpiry } from "../../base/runtime/after_expiry.ts";
+import { startInputTimeout } from "../../base/runtime/input_timeout.ts";
 import type {
   ByteStream,
   ByteStreamHandler,
@@ -33,7 +34,6 @@ import type {
   ListenOptions,
   Network,
   PeerCertificate,
-  TimerHandle,
 } from "../../base/runtime/runtime.ts";
 import { expiryReason } from "../../wire/security/certificate_expiry.ts";
 import type { Credentials } from "../../wire/security/credentials.ts";
@@ -208,8 +208,8 @@ class PageConnection implements ByteStreamHandler {
   readonly #options: PageConnectionOptions;
   /** Created when the first bytes arrive, because the client certificate is unknown until then. */
   #http: Http1Connection | null = null;
-  /** The idle timer, which runs until the next request arrives. */
-  #idleTimer: TimerHandle | null = null;
+  /** The idle timer runs until the next request arrives. */
+  #stopIdleTimer: () => void = () => {};
   #cancelExpiry: () => void = () => {};
 
   constructor(stream: ByteStream, options: PageConnectionOptions) {
@@ -332,13 +332,11 @@ class PageConnection implements ByteStreamHandler {
    * client that has stopped reading.
    */
   #startIdleTimer(): void {
-    const check = (): void => this.isSending ? this.#startIdleTimer() : this.#stream.close();
-    this.#idleTimer = this.#options.clock.setTimer(check, HTTP_REQUEST_MS_MAX);
-  }
-
-  #stopIdleTimer(): void {
-    if (this.#idleTimer !== null) this.#options.clock.clearTimer(this.#idleTimer);
-    this.#idleTimer = null;
+    this.#stopIdleTimer = startInputTimeout(this.#stream, {
+      clock: this.#options.clock,
+      timeoutMs: HTTP_REQUEST_MS_MAX,
+      onTimeout: () => this.isSending ? this.#startIdleTimer() : this.#stream.close(),
+    });
   }
 
   #unregisterConnection(): void {

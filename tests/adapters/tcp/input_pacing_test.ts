@@ -43,10 +43,14 @@ class PacedWorld {
   read(names: readonly string[], costMs = TURN_INPUT_MS): string[] {
     return names.filter((name) => {
       if (this.#paused.has(name)) return false;
-      this.input(name).onInput();
-      this.#nowMs += costMs;
+      this.deliver(name, costMs);
       return true;
     });
+  }
+
+  deliver(name: string, costMs = TURN_INPUT_MS): void {
+    this.input(name).onInput();
+    this.#nowMs += costMs;
   }
 
   endTurn(): void {
@@ -83,6 +87,28 @@ describe("InputPacing", () => {
     assert.deepEqual(world.paused, ["a", "b", "new"]);
     world.endTurn();
     assert.deepEqual([world.paused, world.isIdle], [[], true]);
+  });
+
+  it("ends the round although held sockets deliver input", () => {
+    const world = new PacedWorld("a", "b");
+    world.read(["a", "b"]);
+    world.endTurn();
+    for (const name of ["new", "newer"]) {
+      world.input(name).setPaced(true);
+      world.deliver(name);
+    }
+    world.endTurn();
+    assert.deepEqual(world.paused, []);
+  });
+
+  it("counts every turn in which it delays a socket", () => {
+    const world = new PacedWorld("a", "b", "c", "d");
+    const counts = Array.from({ length: 4 }, (_, turn) => {
+      if (turn < 2) world.read(["a", "b", "c", "d"]);
+      world.endTurn();
+      return world.input("a").heldTurnCount;
+    });
+    assert.deepEqual(counts, [2, 4, 5, 5]);
   });
 
   it("resumes a socket only if neither its stream nor the round stops it", () => {

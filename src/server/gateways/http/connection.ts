@@ -8,11 +8,11 @@
 import { joinBytes } from "../../../base/bytes.ts";
 import { EXPIRED_GRACE_MS, HANDSHAKE_TIMEOUT_MS, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { afterExpiry } from "../../../base/runtime/after_expiry.ts";
+import { startInputTimeout } from "../../../base/runtime/input_timeout.ts";
 import {
   type ByteStream,
   type ByteStreamHandler,
   NetworkError,
-  type TimerHandle,
 } from "../../../base/runtime/runtime.ts";
 import { expiryReason } from "../../../wire/security/certificate_expiry.ts";
 import { onDistrust } from "../../../wire/security/trusted_connections.ts";
@@ -37,8 +37,8 @@ export class HttpConnection implements ByteStreamHandler {
   #resolveFinished: () => void = () => {};
   readonly #finished = new Promise<void>((resolve) => this.#resolveFinished = resolve);
   #isFinished = false;
-  /** Closes the connection if the client does not send its first bytes in time. */
-  #firstBytesTimer: TimerHandle;
+  /** The connection closes if the client does not send its first bytes in time. */
+  #cancelFirstBytesTimeout: () => void;
   /** Null until the HTTP version is known. */
   #protocol: HttpProtocol | null = null;
   #firstBytes = new Uint8Array(0);
@@ -52,7 +52,11 @@ export class HttpConnection implements ByteStreamHandler {
     this.#stream = stream;
     this.#onClosed = options.closed;
     this.#options = { ...options, closed: (fault) => this.#finishClose(fault) };
-    this.#firstBytesTimer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
+    this.#cancelFirstBytesTimeout = startInputTimeout(stream, {
+      clock: options.clock,
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
+      onTimeout: () => this.#close(),
+    });
     stream.start(this);
     stream.setPaced?.(true);
   }
@@ -69,7 +73,7 @@ export class HttpConnection implements ByteStreamHandler {
       return;
     }
     if (isHttp2 && this.#options.acceptsCalls?.() === false) return this.cut();
-    this.#options.clock.clearTimer(this.#firstBytesTimer);
+    this.#cancelFirstBytesTimeout();
     // One HTTP/2 connection carries all requests of its client, including the lock renewals.
     if (isHttp2) this.#stream.setPaced?.(false);
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
@@ -126,11 +130,14 @@ export class HttpConnection implements ByteStreamHandler {
   /** Like `stop`, but also serves the requests that are still in transit. */
   drain(reason: string): Promise<void> {
     this.#drainReason = reason;
+    // A request in transit has only a short time left, so it must not wait for a round.
+    this.#stream.setPaced?.(false);
     if (this.#protocol !== null) this.#protocol.drain(reason);
     else if (!this.#isFinished) {
       const { clock } = this.#options;
-      clock.clearTimer(this.#firstBytesTimer);
-      this.#firstBytesTimer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
+      this.#cancelFirstBytesTimeout();
+      const timer = clock.setTimer(() => this.#close(), STOP_GRACE_MS);
+      this.#cancelFirstBytesTimeout = () => clock.clearTimer(timer);
     }
     return this.#finished;
   }
@@ -158,7 +165,7 @@ export class HttpConnection implements ByteStreamHandler {
   #finishClose(fault: string | null): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
-    this.#options.clock.clearTimer(this.#firstBytesTimer);
+    this.#cancelFirstBytesTimeout();
     for (const cancel of this.#expiryTimerCancels) cancel();
     this.#onClosed(fault ?? this.#expiryReason);
     this.#resolveFinished();

@@ -257,6 +257,24 @@ describe("Http1Connection", () => {
     }
   });
 
+  it("does not time out a client while the pacing holds its input", async () => {
+    for (const sent of ["", "GET / HTTP/1.1\r\n"]) {
+      const peer = new Http1Peer();
+      if (sent !== "") peer.send(sent);
+      peer.stream.heldTurnCount += 1;
+      await peer.clock.pass(2 * HANDSHAKE_TIMEOUT_MS - 1);
+      assert.equal(peer.stream.isClosed, false);
+      await peer.clock.pass(1);
+      assert.equal(peer.stream.isClosed, true);
+    }
+  });
+
+  it("is not paced while it drains", () => {
+    const peer = new Http1Peer();
+    void peer.connection.drain("The node is stopping");
+    assert.equal(peer.stream.isPaced, false);
+  });
+
   it("times out on incomplete headers", async () => {
     const peer = new Http1Peer();
     peer.send(GET).respond(200, "text/plain", "");

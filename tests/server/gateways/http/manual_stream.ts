@@ -8,6 +8,7 @@ export class ManualStream implements ByteStream {
   writeBufferedBytes = 0;
   isPaused = false;
   isPaced = false;
+  heldTurnCount = 0;
   /** Whether this side has closed it. */
   isClosed = false;
   writeCount = 0;

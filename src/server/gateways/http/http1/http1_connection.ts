@@ -15,6 +15,7 @@ import {
   WATCH_UNREAD_BYTES_MAX,
 } from "../../../../base/limits.ts";
 import type { ByteStream, Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
+import { startInputTimeout } from "../../../../base/runtime/input_timeout.ts";
 import { SMALL_MESSAGE_BYTES } from "../../../../base/runtime/memory_budgets.ts";
 import { ByteBuilder } from "../../../../wire/format/byte_builder.ts";
 import { bytesToAdmit, type LargeRequest } from "../../../node/port/large_requests.ts";
@@ -90,7 +91,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isStopping = false;
   #isHalfClosed = false;
   #isClosed = false;
-  #headerTimer: TimerHandle | null = null;
+  #cancelHeaderTimeout: (() => void) | null = null;
   /** Limits how long a draining connection waits for the client's last request. */
   #drainTimer: TimerHandle | null = null;
   #halfClosedTimer: TimerHandle | null = null;
@@ -360,21 +361,18 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     const { clock } = this.#options;
     const isWithinHead = !this.#isClosed && !this.#isWriteBufferFull && this.#exchange === null &&
       this.#reader.isReadingHead;
-    if (isWithinHead === (this.#headerTimer !== null)) return;
-    if (isWithinHead) {
-      this.#headerTimer = clock.setTimer(() => {
-        this.#headerTimer = null;
-        this.#refuse(
-          new Http1Error(
-            408,
-            `The request headers did not arrive within ${HANDSHAKE_TIMEOUT_MS} ms`,
-          ),
-        );
-      }, HANDSHAKE_TIMEOUT_MS);
-    } else {
-      clock.clearTimer(this.#headerTimer);
-      this.#headerTimer = null;
-    }
+    if (isWithinHead === (this.#cancelHeaderTimeout !== null)) return;
+    this.#cancelHeaderTimeout?.();
+    this.#cancelHeaderTimeout = null;
+    if (!isWithinHead) return;
+    this.#cancelHeaderTimeout = startInputTimeout(this.#stream, {
+      clock,
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
+      onTimeout: () => {
+        const message = `The request headers did not arrive within ${HANDSHAKE_TIMEOUT_MS} ms`;
+        this.#refuse(new Http1Error(408, message));
+      },
+    });
   }
 
   #refuse({ status, message }: Http1Error): void {
