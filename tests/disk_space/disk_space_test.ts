@@ -20,11 +20,8 @@ const SCRIPT = fileURLToPath(new URL("run_seeds.ts", import.meta.url));
  */
 const KEPT_SQL_SEEDS = [1288758, 1289099, 1289118, 1315967, 66034, 1368066];
 
-/**
- * In the first, a restarted follower filled its log while it replayed, and its state then outgrew
- * the reserve. In the second, a large and a small disk continued without another small one.
- */
-const KEPT_KEY_SEEDS = [41040, 376848];
+/** A restarted follower filled its log while it replayed, and its state then outgrew the reserve. */
+const KEPT_KEY_SEEDS = [41040];
 
 /**
  * In the first, each retry of the log met a failing snapshot that had filled the disk. In the

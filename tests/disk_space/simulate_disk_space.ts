@@ -109,18 +109,10 @@ class DiskSpaceRun {
     if (this.#workload.hasUnknownSize) await cluster.pause(RETRY_MS_MAX);
     failure = await this.#repeat(overflow.grow);
     assert.ok(failure === null, `Blocked writes after a deletion: ${failure}`);
-    // Two larger disks have continued without the small one, which now needs more space.
+    // Two larger disks have continued without the small one. Only a larger disk helps that node.
     const sizeOf = ({ host }: Server) => host.disk.faults.capacityBytes;
     const small = servers.filter((one) => servers.some((other) => sizeOf(other) > sizeOf(one)));
     if (small.length === 1) small[0]!.host.disk.faults.capacityBytes *= 2;
-    if (small.length === 2) {
-      // The larger disk and a small one may have continued without the other small one.
-      const [lagging, another] = await this.#awaitCatchUp();
-      const isLeftBehind = lagging !== undefined && another === undefined &&
-        small.includes(lagging) && lagging !== cluster.leader && hasStoppedLog(lagging);
-      assert.ok(!lagging || isLeftBehind, `Stuck follower: node ${lagging?.id} does not catch up`);
-      if (isLeftBehind) lagging.host.disk.faults.capacityBytes *= 2;
-    }
     await this.#requireCatchUp();
   }
 
@@ -198,19 +190,15 @@ class DiskSpaceRun {
   }
 
   async #requireCatchUp(): Promise<void> {
-    const [lagging] = await this.#awaitCatchUp();
-    assert.ok(lagging === undefined, `Stuck follower: node ${lagging?.id} does not catch up`);
-  }
-
-  /** Returns the nodes that have not caught up in time. */
-  async #awaitCatchUp(): Promise<Server[]> {
     const cluster = this.#cluster;
     const indexOf = ({ running }: Server) => running!.status().appliedIndex;
     const index = Math.max(...cluster.servers.map(indexOf));
     const endMs = cluster.nowMs + 2 * WAIT_MS_MAX;
-    for (;; await cluster.pause(100)) {
-      const lagging = cluster.servers.filter((server) => indexOf(server) < index);
-      if (lagging.length === 0 || cluster.nowMs >= endMs) return lagging;
+    for (const server of cluster.servers) {
+      while (indexOf(server) < index) {
+        assert.ok(cluster.nowMs < endMs, `Stuck follower: node ${server.id} does not catch up`);
+        await cluster.pause(100);
+      }
     }
   }
 
@@ -330,10 +318,6 @@ class DiskSpaceRun {
     const [result] = await Promise.all([step.finally(() => isDone = true), retry(), retry()]);
     return result;
   }
-}
-
-function hasStoppedLog({ running }: Server): boolean {
-  return running!.status().noteCodes?.includes("disk_full") === true;
 }
 
 function isNearlyFull({ host: { disk } }: Server): boolean {
