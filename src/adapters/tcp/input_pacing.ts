@@ -59,7 +59,6 @@ export class InputPacing {
     // Input from a held socket must not prolong the round. New sockets would starve all others.
     if (input.isHeld || !this.#inputs.has(input)) return;
     this.#served.add(input);
-    if (this.#isTurnSpent) return;
     const nowMs = this.#clock.nowMs();
     if (this.#turnStartMs === null && !this.#isInRound) this.#clock.defer(this.#endTurn);
     this.#turnStartMs ??= nowMs;

@@ -5,6 +5,8 @@
  */
 import type { ByteStream, Clock } from "./runtime.ts";
 
+export const INPUT_RECHECK_MS = 100;
+
 interface InputTimeoutOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
@@ -12,8 +14,8 @@ interface InputTimeoutOptions {
 }
 
 /**
- * Calls `onTimeout` after the first period of `timeoutMs` in which the stream was never held.
- * Returns a function that cancels the timeout.
+ * Calls `onTimeout` after `timeoutMs`. If the stream was held meanwhile, the call waits until the
+ * stream has been readable for `INPUT_RECHECK_MS`. Returns a function that cancels the timeout.
  */
 export function startInputTimeout(
   stream: Pick<ByteStream, "heldTurnCount">,
@@ -24,7 +26,7 @@ export function startInputTimeout(
     const countBefore = heldTurnCount;
     heldTurnCount = stream.heldTurnCount ?? 0;
     if (heldTurnCount === countBefore) onTimeout();
-    else timer = clock.setTimer(check, timeoutMs);
+    else timer = clock.setTimer(check, INPUT_RECHECK_MS);
   };
   let timer = clock.setTimer(check, timeoutMs);
   return () => clock.clearTimer(timer);

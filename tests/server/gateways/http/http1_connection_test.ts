@@ -6,6 +6,7 @@ import {
   HTTP_AHEAD_BYTES_MAX,
   STOP_GRACE_MS,
 } from "../../../../src/base/limits.ts";
+import { INPUT_RECHECK_MS } from "../../../../src/base/runtime/input_timeout.ts";
 import type { HttpExchange } from "../../../../src/server/gateways/http/calls.ts";
 import type { Http1Exchange } from "../../../../src/server/gateways/http/http1/http1_exchange.ts";
 import { Http1Peer, post } from "./http1_peer.ts";
@@ -262,7 +263,9 @@ describe("Http1Connection", () => {
       const peer = new Http1Peer();
       if (sent !== "") peer.send(sent);
       peer.stream.heldTurnCount += 1;
-      await peer.clock.pass(2 * HANDSHAKE_TIMEOUT_MS - 1);
+      await peer.clock.pass(HANDSHAKE_TIMEOUT_MS);
+      peer.stream.heldTurnCount += 1;
+      await peer.clock.pass(2 * INPUT_RECHECK_MS - 1);
       assert.equal(peer.stream.isClosed, false);
       await peer.clock.pass(1);
       assert.equal(peer.stream.isClosed, true);
