@@ -113,6 +113,8 @@ class DiskSpaceRun {
     const sizeOf = ({ host }: Server) => host.disk.faults.capacityBytes;
     const small = servers.filter((one) => servers.some((other) => sizeOf(other) > sizeOf(one)));
     if (small.length === 1) small[0]!.host.disk.faults.capacityBytes *= 2;
+    // Known fault: with two small disks, one can stay behind too (docs/internals/disk-space.md).
+    // The seed 376848 of the keys fails here.
     await this.#requireCatchUp();
   }
 

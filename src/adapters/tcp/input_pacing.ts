@@ -41,7 +41,7 @@ export class InputPacing {
     return this.#isInRound;
   }
 
-  /** A new socket waits for the next round, because a stream of them could prolong this one forever. */
+  /** During a round, a new socket is held. Otherwise new connections could prolong it forever. */
   add(input: SocketInput): void {
     if (this.#inputs.has(input)) return;
     this.#inputs.add(input);

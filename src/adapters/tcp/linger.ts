@@ -9,7 +9,8 @@
  * - The client is still sending, for example a request that was rejected early. Closing the socket
  *   would reset the connection before the client reads the response.
  *
- * Discarded input still costs memory and garbage collections, so its stream paces it (input_pacing.ts).
+ * Discarded input still costs memory and garbage collections. A closing accepted socket is therefore
+ * paced (input_pacing.ts).
  *
  * @module
  */

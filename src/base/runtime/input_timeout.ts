@@ -14,8 +14,8 @@ interface InputTimeoutOptions {
 }
 
 /**
- * Calls `onTimeout` after `timeoutMs`. If the stream was held meanwhile, the call waits until the
- * stream has been readable for `INPUT_RECHECK_MS`. Returns a function that cancels the timeout.
+ * Calls `onTimeout` after `timeoutMs`. If the pacing has delayed the stream meanwhile, the call waits
+ * for a period of `INPUT_RECHECK_MS` without such a delay. Returns a function that cancels the timeout.
  */
 export function startInputTimeout(
   stream: Pick<ByteStream, "heldTurnCount">,
