@@ -8,9 +8,10 @@ import { simulateLiveSql } from "./simulate_live_sql.ts";
 const BLOCKED_UPGRADE_SEEDS = [5061, 5070, 5079, 5109, 5133];
 /**
  * In the first seed, a query runs between two transactions that are committed together. In the
- * second, a client's liveness check is due within a rounding error.
+ * second, a client's liveness check is due within a rounding error. In the third, the stand-in fails
+ * to write the WAL's index.
  */
-const KEPT_SEEDS = [1265062, 1317577];
+const KEPT_SEEDS = [1265062, 1317577, 75737];
 
 describe("live SQL queries in a simulated cluster", () => {
   for (const seed of [...seedsOf(LIVE_SQL_SEEDS), ...KEPT_SEEDS]) {

@@ -243,7 +243,6 @@ class Database {
     written.forEach((bytes, at) => this.#noteWritten("wal", headerBlockOf(frames) + at, bytes));
     const table = this.#readTable(pageCount);
     [...pages.keys()].forEach((number, at) => table[number] = frames + at + 1);
-    this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
     const header = Uint32Array.of(
       0,
       0,
@@ -257,6 +256,8 @@ class Database {
       salt,
     );
     this.index.write([new Uint8Array(header.buffer)], 0);
+    // This write makes the transaction visible to the leader's readers, so it must be the last.
+    this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
     this.#checksum = checksum;
     this.#isCheckpointed = false;
     this.pageCount = pageCount;
